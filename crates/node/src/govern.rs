@@ -28,7 +28,7 @@ use quorate_replica::blocks::api::Reply;
 use quorate_replica::blocks::govern::Request;
 use quorate_replica::cft::govern::has_had_proposals;
 
-pub use self::cft::propose_nodes;
+pub use self::cft::{propose_nodes, propose_upgrade};
 pub use self::departure::{Departure, Parting};
 pub(crate) use self::outlook::Absent;
 pub use self::proposals::Until;

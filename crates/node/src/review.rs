@@ -54,7 +54,7 @@ impl Reviewer {
     #[must_use]
     pub fn of(state: &dyn Maps, is_cft: bool, expression: &str) -> Self {
         if is_cft {
-            return Self { edition: cft::rules::EDITION, parties: None };
+            return Self { edition: cft::rules::edition(state), parties: None };
         }
         let texts = Vec::from_iter(Rule::parse(expression).iter().flat_map(Rule::strings));
         let named = texts.iter().filter_map(|text| match text.parse::<MemberPublicKey>() {
@@ -69,10 +69,11 @@ impl Reviewer {
         Self { edition: values::edition(state), parties: Some(parties.collect()) }
     }
 
-    /// The language of the rule for these keys. No revision tells the chains of a `cft` group when to change theirs.
+    /// The language of the rule for these keys. The chains of a `cft` group of revision 0 have an older one than the group.
     #[must_use]
     pub fn edition_for(&self, keys: &Coverage) -> Edition {
-        if self.parties.is_none() && keys.chain().is_some() { Edition::First } else { self.edition }
+        let is_first_cft_revision = self.parties.is_none() && !self.edition.has_library();
+        if is_first_cft_revision && keys.chain().is_some() { Edition::First } else { self.edition }
     }
 
     /// The warnings about a rule for these keys.
@@ -191,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_cft_group_takes_no_rule_that_asks_for_a_member() {
-        let reviewer = Reviewer { edition: cft::rules::EDITION, parties: None };
+        let reviewer = Reviewer { edition: Edition::Strict, parties: None };
         let review =
             |source: &str| reviewer.review(&Coverage::all(), source).map_err(|it| it.fault);
         assert_eq!(review("isMember(key)"), Err(Fault::NoMembers));
@@ -222,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_cft_group_takes_no_function_of_revision_3() {
-        let reviewer = Reviewer { edition: cft::rules::EDITION, parties: None };
+        let reviewer = Reviewer { edition: Edition::Strict, parties: None };
         let mistake = reviewer.review(&Coverage::all(), "key.matches('a')").map_err(|it| it.fault);
         assert_eq!(mistake, Err(Fault::LibraryFunction("matches")));
     }

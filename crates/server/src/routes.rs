@@ -202,7 +202,8 @@ fn of_consensus() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/updconsensus", Operate, consensus::update,
             "The owners change the consensus: all producers, which must have announced themselves unless they are \
              owners or partners, and `protocol` (`poa` or `bft`; unchanged if absent). Ticks are in milliseconds. \
-             The node responds immediately, and `consensus/proof/history` reports the result",
+             The node responds immediately, and `consensus/proof/history` reports the result. To upgrade a `cft` \
+             group, send only `group_id` and `revision`",
             [must("group_id", Text), must("start_from_epoch", Integer),
              must("trx_epoch_tick", Integer), must("agreement_tick_length", Integer),
              must("agreement_tick_count", Integer), must("producer_pubkey", Texts), MEMO, EXPIRES_IN, DRAFT,

@@ -127,3 +127,24 @@ async fn the_leader_judges_what_a_follower_is_asked_and_the_past_stays_readable(
     assert_eq!(firms.at("p1", "kv rules remove stock")["status"], "done");
     assert_eq!(firms.at("p2", "kv add stock bolts -500")["sum"], "-493");
 }
+
+#[tokio::test]
+async fn a_quorum_accepts_a_first_rule_in_the_current_language() {
+    let net = peers(3).await;
+    let mut group = CftGroup::create(net.node("p1"), "trade").await.expect("a service");
+    for name in ["p2", "p3"] {
+        group.join(net.node(name)).await.expect("it asks to join");
+    }
+    let mut firms = Consortium { net, id: group.id.clone(), partners: Vec::new() };
+    let [second, third] = ["p2", "p3"].map(|name| &group.node(name).node_id);
+    firms.at("p1", &format!("member add {second} {third} --yes"));
+    let upgraded = firms.at("p1", "group upgrade trade");
+    assert_eq!((&upgraded["revision"], &upgraded["changed"]), (&json!(4), &json!(false)));
+
+    firms.net.kill("p3");
+    let rule = r#"kv rules set containers 'key.matches("^[A-Z]{4}[0-9]{7}$")'"#;
+    assert_eq!(firms.at("p1", rule)["status"], "done");
+    firms.at("p2", "kv put containers ABCU1234567 full");
+    assert!(firms.refused("p2", "kv put containers ABCU1 full").contains("the rule for map"));
+    firms.net.stop().await;
+}

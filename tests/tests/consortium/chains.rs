@@ -136,8 +136,14 @@ async fn a_chain_over_a_cft_group_applies_its_rules() {
         assert!(firms.refused("p1", &put(value)).contains(BREACH));
     }
     let both = json!({ "entries": entry("stock", "bolts", "4"), "main": entry("paid", "1", "1") });
-    let refusal = post(&firms, "parallel/store/write", both).await.expect_err("it is not atomic");
-    assert!(refusal.to_string().contains("one by one"), "{refusal}");
+    let refused =
+        post(&firms, "parallel/store/write", both).await.expect("only the chain can tell");
+    assert!(firms.refused("p1", &awaiting(&refused)).contains(BREACH));
+    firms.refused("p1", "kv get paid 1");
+    let both = json!({ "entries": entry("stock", "bolts", "6"), "main": entry("paid", "1", "1") });
+    let accepted = post(&firms, "parallel/store/write", both).await.expect("it is accepted");
+    firms.at("p1", &awaiting(&accepted));
+    assert_eq!(firms.at("p1", "kv get paid 1")["value"], "1");
     firms.at("p1", "kv rules remove store/stock");
     firms.at("p1", &put("4"));
     firms.net.stop().await;

@@ -5,6 +5,7 @@ mod proof_file;
 mod renewal;
 pub mod takeover;
 pub mod upgrade;
+mod upgrade_cft;
 
 use std::time::Duration;
 

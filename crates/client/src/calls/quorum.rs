@@ -309,6 +309,17 @@ impl Api {
         .await
     }
 
+    /// Proposes to raise the revision of a `cft` group.
+    pub async fn upgrade_cft_group(
+        &self,
+        group: &str,
+        revision: u8,
+        options: &super::consortium::ProposalOptions,
+    ) -> Result<StartedChange, ApiError> {
+        let body = options.added_to(json!({"group_id": group, "revision": revision}));
+        self.post("/api/v1/group/updconsensus", &body).await
+    }
+
     /// The result of a consensus change, by its request id or as the `last` one.
     pub async fn proof(&self, group: &str, which: &str) -> Result<Received<ChangeProof>, ApiError> {
         self.get(&format!("/api/v1/group/{group}/consensus/proof/{which}")).await

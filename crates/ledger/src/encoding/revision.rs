@@ -115,6 +115,9 @@ super::format::properties! {
     TOTALS = 4 {
         /// Whether the verifiers of release 0.7.0 may fail on the group's blocks and proofs.
         needs_newer_clients,
+
+        /// Whether a `cft` group can have this revision, and then has the rules and chains of a group with blocks.
+        covers_cft_groups,
     }
 }
 

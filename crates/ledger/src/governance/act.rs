@@ -5,6 +5,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 
 use super::{Coverage, Invitation, Member, Owners, rule};
+use crate::chain::consensus_change::Contract;
 use crate::chain::keyring::WRAP;
 use crate::encoding::codec::{Canonical, CodecError, Reader, Writer, decode_message};
 use crate::encoding::ids::Address;
@@ -15,6 +16,7 @@ use crate::encoding::proto::{
     AppConfigItem, ChainConfigItem, ChangeConsensusReq, CommitteeItem, ParallelItem, TrxType,
     UpdGroupUserItem, WritersItem,
 };
+use crate::encoding::revision::Revision;
 use crate::state::index::Indexed;
 use crate::state::ordered::Definition;
 
@@ -210,12 +212,24 @@ pub enum Act {
         /// Its name.
         name: String,
     },
+    /// 20: raises the revision of a `cft` group. Other groups do that in a consensus change.
+    Upgrade(Revision),
 }
 
 impl Act {
     /// Act 0 for the plain payload of an owner's trx.
     pub fn of_trx(kind: TrxType, payload: &[u8]) -> Result<Self, CodecError> {
         OwnerItem::of_trx(kind, payload).map(|item| Self::Item(Box::new(item)))
+    }
+
+    /// The revision that it asks for, if it is an act that can upgrade the group.
+    #[must_use]
+    pub fn asked_revision(&self) -> Option<Revision> {
+        match self {
+            Self::Change(request) => Some(Contract::of(request).asked_revision()),
+            Self::Upgrade(revision) => Some(*revision),
+            _ => None,
+        }
     }
 
     /// Whether it removes or replaces the key with this address.
@@ -262,6 +276,7 @@ impl Canonical for Act {
                 key.write(writer);
             }
             Self::Close => writer.u8(7),
+            Self::Upgrade(revision) => writer.raw(&[20, revision.0]),
             Self::Threshold(chosen) => {
                 writer.u8(13);
                 writer.u16(*chosen);
@@ -362,6 +377,7 @@ impl Canonical for Act {
                 map: reader.text("map name", MAX_MAP_NAME)?,
                 name: reader.text("index name", MAX_INDEX_NAME)?,
             },
+            20 => Self::Upgrade(Revision(reader.u8()?)),
             _ => return Err(CodecError::Invalid("act")),
         })
     }

@@ -81,6 +81,7 @@ fn overwritten(act: &Act) -> Option<(&'static str, Vec<u8>)> {
         | Act::Remove(_)
         | Act::NewKey { .. }
         | Act::Close
+        | Act::Upgrade(_)
         | Act::Nodes { .. } => None,
     }
 }

@@ -116,6 +116,7 @@ fn acts() -> Vec<Act> {
         Act::Rule { coverage: Coverage { map: "m".into(), prefix: "p".into() }, expression: None },
         Act::Nodes { trust: vec![Digest([1; 32])], retire: vec![] },
         Act::Nodes { trust: vec![], retire: vec![Digest([1; 32])] },
+        Act::Upgrade(crate::encoding::revision::Revision::NEWEST),
     ]
 }
 

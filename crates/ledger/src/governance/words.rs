@@ -159,6 +159,11 @@ pub fn words(proposal: &Proposal, names: &Names<'_>) -> Vec<String> {
             quoted(map)
         ),
         Act::Nodes { trust, retire } => nodes(trust, retire),
+        Act::Upgrade(revision) => format!(
+            "Upgrade the group to revision {revision}. Nodes of release {} can no longer follow or join it. The upgrade \
+             cannot be undone.",
+            revision.last_release_without()
+        ),
     };
     proposal.acts.iter().map(describe).collect()
 }

@@ -5,6 +5,7 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::{
     self, Act, Coverage, Listed, Message, Proposal, ProposalFile, Record, Status, Verdict,
 };
@@ -13,7 +14,7 @@ use quorate_ledger::state::State;
 use quorate_replica::blocks::api::{CommandError, Reply};
 use quorate_replica::blocks::govern::{Intent, Manner, Request, Terms, Voice, owners_act};
 use quorate_replica::cft::api::MemberChange;
-use quorate_replica::cft::govern::{MEMBER_CHANGE, needs_this_release, time};
+use quorate_replica::cft::govern::{MEMBER_CHANGE, time};
 use quorate_replica::executor::values;
 use uuid::Uuid;
 
@@ -89,6 +90,16 @@ pub async fn propose_nodes(
     propose(group, &voice(group, &state), vec![Act::Nodes { trust, retire }], terms).await
 }
 
+/// Proposes or drafts an upgrade to this revision.
+pub async fn propose_upgrade(
+    group: &CftGroup,
+    revision: Revision,
+    terms: &Terms,
+) -> Result<Reply, AskError> {
+    let state = group.latest_governance().await?;
+    propose(group, &voice(group, &state), vec![Act::Upgrade(revision)], terms).await
+}
+
 async fn propose(
     group: &CftGroup,
     voice: &Voice<'_>,
@@ -124,8 +135,8 @@ async fn send(group: &CftGroup, voice: &Voice<'_>, message: &Message) -> Result<
         }
         _ => None,
     };
-    if proposal.is_some_and(|proposal| proposal.acts.iter().any(needs_this_release)) {
-        group.check_releases("owners and rules need").await?;
+    if let Some([Act::Upgrade(revision)]) = proposal.as_ref().map(|proposal| &proposal.acts[..]) {
+        group.check_upgrade(*revision)?;
     }
     let id = TrxId(Uuid::new_v4());
     let tx = group.order_signed(TrxType::Govern, id, message.to_bytes()).await?;

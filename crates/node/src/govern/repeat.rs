@@ -87,6 +87,8 @@ impl Governance {
                 OrderedIndex::find(&self.state, map, name)?;
                 format!("kv index remove {} --name {} --group {group}", word(map), word(name))
             }
+            [Act::Upgrade(next)] => (*next > governance::revision(&self.state))
+                .then(|| format!("group upgrade {group}"))?,
             [Act::Change(request)] => self.repeat_change(request)?,
             [act @ (Act::Quota { account, bytes } | Act::DetachedQuota { account, bytes })] => {
                 let size = bytes.map_or_else(|| "none".to_owned(), |bytes| format!("{bytes}B"));

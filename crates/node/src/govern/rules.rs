@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use quorate_cel::Rule;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::chain::consensus_change::Contract;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::encoding::proto::{ParallelAction, WritersItem};
 use quorate_ledger::governance::maps::RULES;
@@ -154,11 +153,11 @@ impl Governance {
 
     /// The rules that can accept more once a proposal has raised the revision.
     pub(super) fn warnings_of_upgrade(&self, proposal: &Proposal) -> Vec<String> {
-        let asked = proposal.change().map(|request| Contract::of(request).asked_revision());
+        let asked = proposal.acts.iter().find_map(Act::asked_revision);
         if asked.is_none_or(|asked| asked <= governance::revision(&self.state)) {
             return Vec::new();
         }
-        let edition = values::edition(&self.state);
+        let edition = self.reviewer("").edition;
         let later = asked.map_or(edition, values::edition_of);
         let gains_wait_rules = asked.is_some_and(|asked| asked.has_wait_rules())
             && !governance::revision(&self.state).has_wait_rules();
@@ -166,6 +165,10 @@ impl Governance {
             .filter_map(|(keys, source)| match keys.waiting() {
                 Some(waiting) if gains_wait_rules => Some(format!(
                     "after the upgrade, the rule for {keys} decides which writes to {waiting} may wait for a parallel chain"
+                )),
+                _ if self.is_cft && keys.chain().is_some() => Some(format!(
+                    "after the upgrade, the rule for {keys} computes with exact decimals and has all functions, so \
+                     read it first: `quorate kv rules list`"
                 )),
                 _ => warning_of_upgrade(edition, later, &keys, &source),
             })
@@ -175,7 +178,8 @@ impl Governance {
 
     /// Warns if members of a group with chains and rules can lock any key, although a proposal adds a chain or a `wait:` rule.
     fn warning_of_locks(&self, proposal: &Proposal, is_open: bool) -> Option<String> {
-        if self.is_cft || !is_open {
+        let can_lock = !self.is_cft || governance::revision(&self.state).covers_cft_groups();
+        if !can_lock || !is_open {
             return None;
         }
         let creates_chain = proposal.acts.iter().any(creates_chain);

@@ -187,7 +187,7 @@ impl Guest {
                 host: Sender::Key(group.keys().member.public()),
                 guest: Sender::parse(holder).ok_or_else(unknown_holder)?,
             },
-            dialects: dialects(&state, &acts),
+            dialects: dialects(&state, &acts, values::edition_of),
             is_private: group.descriptor().encryption == Encryption::Private,
             rules: sender_rules(&state, &acts),
             proposed_lists: acts.into_iter().filter_map(list_of).collect(),
@@ -208,6 +208,7 @@ impl Guest {
         }
         let (state, _) = service.read(|ledger| ledger.contents()).await?;
         let named = cft::named(&state);
+        let acts = proposed_acts(&named);
         let node: Digest = holder.parse().map_err(|_| unknown_holder())?;
         // What a rule grants to the name of the guest's token is no right of the host.
         let any_token = stamp::Caller::Token("".into());
@@ -217,13 +218,9 @@ impl Guest {
                 guest: Stated::new(&NodeId(node.0), &caller.stamp()),
             },
             state: State::new(),
-            dialects: vec![Dialect {
-                edition: cft::EDITION,
-                has_wait_rules: false,
-                is_proposed: false,
-            }],
+            dialects: dialects(&named, &acts, values::cft_edition_of),
             is_private: false,
-            rules: sender_rules(&named, &proposed_acts(&named)),
+            rules: sender_rules(&named, &acts),
             proposed_lists: Vec::new(),
         })
     }
@@ -374,18 +371,19 @@ fn covers(coverage: &Coverage, kind: RuleKind, ledger: &str, write: &MapWrite) -
 }
 
 /// The dialect in force, and the dialect of each upgrade that is proposed or approved.
-fn dialects(state: &State, proposed: &[Act]) -> Vec<Dialect> {
+fn dialects(
+    state: &dyn Maps,
+    proposed: &[Act],
+    edition_of: fn(Revision) -> Edition,
+) -> Vec<Dialect> {
     let in_force = governance::revision(state);
     let approved = governance::approved_change(state).map(|change| change.request);
-    let requests = proposed.iter().filter_map(|act| match act {
-        Act::Change(request) => Some(&**request),
-        _ => None,
-    });
-    let asked = requests.chain(&approved).map(|request| Contract::of(request).asked_revision());
+    let approved = approved.map(|request| Contract::of(&request).asked_revision());
+    let asked = proposed.iter().filter_map(Act::asked_revision).chain(approved);
     let later = asked.map(|it| it.min(Revision::NEWEST)).filter(|it| *it > in_force);
     let revisions: BTreeSet<Revision> = later.chain([in_force]).collect();
     let dialect = |revision: Revision| Dialect {
-        edition: values::edition_of(revision),
+        edition: edition_of(revision),
         has_wait_rules: revision.has_wait_rules(),
         is_proposed: revision > in_force,
     };

@@ -308,7 +308,7 @@ impl Present {
         match (&self.chain, &self.keys) {
             (Some((_, rows)), _) => values::edition(rows),
             (None, Some(_)) => values::edition(&self.state),
-            (None, None) => cft::EDITION,
+            (None, None) => cft::edition(&cft::named(&self.state)),
         }
     }
 

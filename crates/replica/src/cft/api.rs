@@ -11,6 +11,7 @@ pub use quorate_consensus::raft::{NodeId, Phase, Role, Seqno, Status as TxStatus
 use quorate_crypto::hash::Digest;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::revision::Revision;
 pub use quorate_ledger::service::ccf::maps::{NodeStatus, ServiceStatus};
 pub use quorate_ledger::service::ccf::signature::ServiceSecrets;
 use quorate_ledger::service::ccf::snapshot::{self, Snapshot};
@@ -69,6 +70,8 @@ pub enum Begin {
     Create {
         /// Rows of `public:quorate.genesis`: the genesis block and the owner's statement.
         genesis: BTreeMap<Vec<u8>, Vec<u8>>,
+        /// The revision of the new group.
+        revision: Revision,
         /// The ledger secret of the new service.
         secret: LedgerSecret,
     },

@@ -3,10 +3,9 @@
 //! | line | rule |
 //! |---|---|
 //! | OWN-1 | A group has no owners' record until a proposal of its founder, or of the [heir](heirs) that owns it, sets one. From then on only a proposal trusts, retires or refuses a node, or gives up a change. |
-//! | OWN-2 | A proposal has one act: other owners, other nodes, a rule for values, or an owner's item about parallel chains. The transaction with the last approval also has the act's writes. |
+//! | OWN-2 | A proposal has one act: other owners, other nodes, a rule for values, a higher revision, or an owner's item about parallel chains. The transaction with the last approval also has the act's writes. |
 //! | OWN-3 | While the nodes cannot be changed for a passing reason, the leader refuses that last approval, and its owner can repeat it. For any other reason the proposal fails. |
 //! | OWN-4 | The time by which proposals expire never goes back, whichever node leads. So none that has been deleted returns. |
-//! | OWN-5 | The transaction that first sets owners or a rule shuts out the earlier releases, which would ignore both. |
 //!
 //! The rows are those of [`maps`], with `public:` before the names of the maps. No request writes to these.
 
@@ -17,7 +16,7 @@ use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::encoding::proto::ParallelItem;
 pub use quorate_ledger::governance::maps::MEMBER_CHANGE;
-use quorate_ledger::governance::maps::{self, GROUP, PROPOSALS, RULES};
+use quorate_ledger::governance::maps::{self, ENDED, GROUP, OPEN, PROPOSALS, REVISION, RULES};
 use quorate_ledger::governance::{
     self, Act, Failure, Message, OwnerItem, Proposal, Record, Status, Tally,
 };
@@ -29,9 +28,9 @@ use super::api::{MemberChange, NodeId};
 use super::execute::ReadState;
 use super::heirs::{self, LINE};
 use super::kv::Store;
-use super::nodes;
 use super::parallel::{self, Named};
 use super::signed::{SignedTrx, nanoseconds};
+use super::{nodes, revision};
 use crate::executor;
 use crate::kv::{Code, Error};
 
@@ -59,29 +58,25 @@ pub(super) fn has_owners(store: &Store) -> bool {
     Named(ReadState::Head(store)).get(GROUP, maps::OWNERS).is_some()
 }
 
-/// OWN-5: whether this act shuts earlier releases out.
-#[must_use]
-pub const fn needs_this_release(act: &Act) -> bool {
-    matches!(act, Act::Owners(_) | Act::Rule { .. })
-}
-
 /// The owners, the heirs, the proposals and what these list, under the names that the readers of [`govern`] know. `None` if
 /// `known` has them.
 pub(super) fn rows_after(state: ReadState<'_>, known: &State) -> Option<State> {
     let time = state.get(PUBLIC_GROUP, TIME);
     let line = state.get(PUBLIC_GROUP, LINE);
-    if time.is_none() && line.is_none() {
+    let revision = state.get(PUBLIC_GROUP, REVISION);
+    if time.is_none() && line.is_none() && revision.is_none() {
         return None;
     }
     let change = state.get(nodes::MEMBER_CHANGE, &SINGLE);
     if known.get(GROUP, TIME) == time
         && known.get(GROUP, LINE) == line
+        && known.get(GROUP, REVISION) == revision
         && known.get(MEMBER_CHANGE, &SINGLE) == change
     {
         return None;
     }
     let (named, mut rows) = (Named(state), State::new());
-    for map in [GROUP, PROPOSALS, MEMBER_CHANGE, RULES] {
+    for map in [GROUP, PROPOSALS, OPEN, ENDED, MEMBER_CHANGE, RULES] {
         for (key, value) in named.range(map, &[]) {
             let mut row = WriteSet::new();
             row.put(map, key, value).expect("a stored row is within the limits");
@@ -170,13 +165,17 @@ pub(super) fn execute(
             Err(error) => record.status = Status::Failed(Failure::Act(0, lasting(error)?)),
         }
     }
-    if record.status == Status::Done && record.proposal.acts.iter().any(needs_this_release) {
-        nodes::shut_out_earlier_releases(store, &mut done.writes)?;
+    let retains = governance::revision(&named).spares_ended_proposals();
+    if retains && record.status == Status::Open {
+        state.put(OPEN, id.0, [])?;
     }
     state.put(PROPOSALS, id.0, record.to_bare_bytes())?;
     state.put(GROUP, TIME, now.to_be_bytes())?;
     let owners = governance::owners_or(&state, &sole_owner);
     executor::govern::tidy(&mut state, &owners, now)?;
+    if retains {
+        executor::govern::upkeep::retain_proposals(&mut state, &id, now)?;
+    }
     parallel::add_named(&mut done.writes, state.writes())?;
     Ok(done)
 }
@@ -190,7 +189,7 @@ fn act(
 ) -> Result<Governed, Error> {
     let unfit = || {
         let why = "a proposal in a cft group must contain either only rules, or a single action on its owners, \
-            nodes or parallel chains";
+            nodes, revision or parallel chains";
         Err(Error::new(Code::InvalidInput, why))
     };
     match &proposal.acts[..] {
@@ -210,6 +209,9 @@ fn act(
         [Act::Nodes { trust, retire }] => {
             let change = MemberChange::of_act(trust, retire);
             Ok(Governed { writes: change_rows(&change)?, change: Some(change) })
+        }
+        [Act::Upgrade(next)] => {
+            Ok(Governed { writes: revision::raise(state, *next)?, change: None })
         }
         [Act::Item(item)] => match &**item {
             OwnerItem::Parallel(item) => Ok(Governed { writes: chain_rows(item)?, change: None }),

@@ -150,8 +150,7 @@ pub const REPLAY_BYTES: usize = 16 * 1024 * 1024;
 /// again. Each pause is twice as long as the one before, up to [`TELL_ADDRESS_MAX_MS`].
 pub const TELL_ADDRESS_MS: u64 = 1_000;
 
-/// Longest pause between two reports of an address. It bounds the traffic to a leader of an older
-/// release, which never records the address.
+/// Longest pause between two reports of an address, in ms. It bounds the traffic to a leader that cannot write.
 pub const TELL_ADDRESS_MAX_MS: u64 = 60_000;
 
 /// Longest network identity in a packet, in bytes. A packet with a longer one is malformed.

@@ -75,7 +75,6 @@ use introductions::Contacts;
 use log_state::{LogState, Touched};
 use reads::Reads;
 use replies::Replies;
-use settling::SoleConfiguration;
 use snapshots::Snapshots;
 
 pub(in crate::cft) use self::behind::Remains;
@@ -100,7 +99,6 @@ pub struct Member<K> {
     log: LogState,
     acquaintances: Contacts,
     applicants: Applicants,
-    sole: SoleConfiguration,
     behind: Behind,
     waits: Waits,
     /// Writes that wait at this leader for the next batch, or for the next turn's allowance.

@@ -15,6 +15,8 @@
 //! | `nodes` | the nodes' rows in the ledger, and what they mean to the protocol |
 //! | `waits`, `forward` | callers that wait for a commit, or for the leader |
 //! | `parallel` | parallel chains of the group |
+//! | `locks` | keys whose writes wait for a chain |
+//! | `revision` | the group's revision, and its upgrade |
 //! | [`history`] | examines entries that a resumed member has not executed |
 //! | `joining` | a node that asks to join, before its admission |
 //! | `download` | fetches a snapshot |
@@ -40,10 +42,12 @@ mod joining;
 pub mod keys;
 mod kv;
 pub mod limits;
+mod locks;
 pub mod member;
 mod nodes;
 mod parallel;
 mod replaced;
+mod revision;
 pub mod rules;
 mod settings;
 mod signed;
@@ -52,7 +56,6 @@ pub mod wire;
 
 pub use driver::{CftDriver, CftLedger, CftTurnOutput, DeferredWork, OpenError, Sender};
 pub use filed::filed_entries;
-pub use parallel::adds;
 
 #[cfg(test)]
 mod tests;

@@ -7,10 +7,8 @@ use std::sync::Arc;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{EntryKind, NodeId, Seqno};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::service::ccf::maps::{
-    NODES_INFO, NodeInfo, NodeStatus, RELEASE, RowError, nodes_in, nodes_written, put_release,
-    read_row,
+    NODES_INFO, NodeInfo, NodeStatus, RowError, nodes_in, nodes_written, read_row,
 };
 use quorate_ledger::state::WriteSet;
 use serde::{Deserialize, Serialize};
@@ -253,12 +251,6 @@ impl Nodes {
         let open = committed.filter(|(node, _)| self.head.get(node).is_some_and(due));
         open.map(|(node, _)| *node).collect()
     }
-}
-
-/// Adds the row of [`RELEASE`] to a transaction, unless the log has it. Earlier releases cannot execute that
-/// transaction, so they never have it in their logs. Once it is committed, none of them is elected or becomes a member.
-pub fn shut_out_earlier_releases(store: &Store, writes: &mut WriteSet) -> Result<(), WriteError> {
-    if store.head(NODES_INFO, RELEASE).is_some() { Ok(()) } else { put_release(writes) }
 }
 
 /// The member change that waits for its learners, after the last appended transaction.

@@ -14,7 +14,7 @@ use prost::Message as _;
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_ledger::chain::map_write::WriteError;
-use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::result::{Reason, TrxResult};
 use quorate_ledger::chain::trx::{self, MAX_TRX, Sender};
 use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer, decode_message};
 use quorate_ledger::encoding::format::Format;
@@ -30,24 +30,32 @@ use quorate_ledger::state::{Key, Maps, SYSTEM, StateView, Value, WriteSet};
 use super::execute::ReadState;
 use super::kv::Store;
 use super::signed::{SignedTrx, nanoseconds};
-use super::{heirs, nodes};
+use super::{heirs, rules};
 use crate::api::QueryError;
 use crate::executor::gate::Need;
+use crate::executor::parallel::Evaluation;
 use crate::executor::parallel::terms::{Past, Place};
-use crate::executor::{self, Payload, Refusal, parallel};
+use crate::executor::values::{Judge, Objection};
+use crate::executor::{Payload, Refusal, parallel};
 use crate::kv::{Code, Error};
 use crate::limits::MAX_BLOCKS;
 use crate::main_group::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
 
-/// The block format by whose rules the leader executes. The next leader may run a release that knows no
-/// newer one. It would make heights final without their pending writes, which would then be lost.
-const RULES: Format = Format::WITH_NEXT_VIEW;
 /// The PARALLEL trxs, by their numbers: [`Row`].
 const LOG: &str = "public:quorate.parallel.log";
 /// Number, hash and time of the last row of [`LOG`], one row: [`End`].
 const END: &str = "public:quorate.parallel.end";
 /// The place of a row's trx. The rules that have changed since the row before it count as changed at place 0.
 const TRX_PLACE: u32 = 1;
+
+/// The block format by whose rules the leader executes a PARALLEL trx. At revision 0 no write waits for a chain.
+fn format_of(named: &dyn Maps) -> Format {
+    if governance::revision(named).covers_cft_groups() {
+        Format::WITH_HISTORY
+    } else {
+        Format::WITH_NEXT_VIEW
+    }
+}
 
 /// Gives access to the maps of a `cft` group by the names that they have in groups with blocks.
 #[derive(Clone, Copy, Debug)]
@@ -180,6 +188,11 @@ pub(super) fn next_place(named: &dyn Maps) -> Place {
     (BlockId(End::of(named).block + 1), 0)
 }
 
+/// The number of the last row of [`LOG`]; 0 if there is none.
+pub(super) fn last_row(named: &dyn Maps) -> BlockId {
+    BlockId(End::of(named).block)
+}
+
 /// Whether a transaction contains a PARALLEL trx.
 pub fn concerns(writes: &WriteSet) -> bool {
     writes.get(END, &SINGLE).is_some()
@@ -204,6 +217,7 @@ pub fn exists(store: &Store) -> bool {
 /// state does not allow now.
 pub(super) fn execute(
     store: &Store,
+    judge: &mut Judge,
     (group, now, at): (GroupId, Time, TxId),
     SignedTrx { trx, bytes, id, sender, .. }: &SignedTrx<'_>,
 ) -> Result<WriteSet, Error> {
@@ -214,13 +228,12 @@ pub(super) fn execute(
     let is_owner = || {
         heirs::owner(&maps).is_ok_and(|key| governance::owners_or(&maps, &key).acts_alone(sender))
     };
-    parallel::admit(is_owner, RULES, &maps, sender, &item)
+    parallel::admit(is_owner, format_of(&maps), &maps, sender, &item)
         .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)))
         .map_err(refused)?;
-    let (mut writes, _) = append(&maps, (nanoseconds(now), at), (id, sender, &item), bytes)?;
-    if has(&item, MapWriteOp::Add) {
-        nodes::shut_out_earlier_releases(store, &mut writes)?;
-    }
+    let time_ns = nanoseconds(now);
+    let evaluation = Evaluation { judge, edition: rules::edition(&maps), time_ns };
+    let (writes, _) = append(&maps, Some(evaluation), (time_ns, at), (id, sender, &item), bytes)?;
     Ok(writes)
 }
 
@@ -241,10 +254,10 @@ pub(super) fn decree(
             "this is not an action that the owners can take",
         ));
     }
-    parallel::admit(|| true, RULES, maps, &sender, &item).map_err(refused)?;
+    parallel::admit(|| true, format_of(maps), maps, &sender, &item).map_err(refused)?;
     let trx =
         trx::unsigned(&proposal.proposer, proposal.group, TrxType::Parallel, data, id, (now, 0));
-    match append(maps, (now, at), (&id, &sender, &item), &trx.encode_to_vec())? {
+    match append(maps, None, (now, at), (&id, &sender, &item), &trx.encode_to_vec())? {
         (writes, true) => Ok(writes),
         (_, false) => {
             Err(Error::new(Code::PreconditionFailed, "the asset's total supply would overflow"))
@@ -266,10 +279,20 @@ fn has(item: &Item, op: MapWriteOp) -> bool {
     item.batches().flat_map(|(batch, _)| &batch.entries).any(|write| write.op() == op)
 }
 
-/// Whether this payload of a PARALLEL trx shuts earlier releases out, because their chains cannot add.
-#[must_use]
-pub fn adds(payload: &[u8], group: GroupId) -> bool {
-    read(payload, group).is_ok_and(|item| has(&item, MapWriteOp::Add))
+/// Fails if the group's own part of a WRITE breaks a rule, or cannot wait. Such a trx appends nothing, because its
+/// sender learns only whether it was appended.
+fn check_result(result: TrxResult, objection: Option<&Objection>) -> Result<(), Error> {
+    let failed = |message: String| Err(Error::new(Code::PreconditionFailed, message));
+    match (result, objection) {
+        (TrxResult::RefusedByRule(_), Some(objection)) => Err(rules::refusal_of(objection)),
+        (TrxResult::Refused { reason: Reason::NotAWriter }, Some(objection)) => {
+            failed(objection.forbidden_wait())
+        }
+        (TrxResult::Refused { reason: reason @ Reason::TooManyPendingWrites }, _) => {
+            failed(reason.to_string())
+        }
+        _ => Ok(()),
+    }
 }
 
 fn refused(refusal: Refusal) -> Error {
@@ -297,15 +320,17 @@ fn check_own(item: &Item) -> Result<(), Error> {
 /// The writes of a row, and whether its trx has taken effect.
 fn append(
     maps: &Named<'_>,
+    evaluation: Option<Evaluation<'_>>,
     (now, at): (i64, TxId),
-    (id, sender, item): (&TrxId, &Sender, &Item),
+    trx: (&TrxId, &Sender, &Item),
     bytes: &[u8],
-) -> Result<(WriteSet, bool), WriteError> {
+) -> Result<(WriteSet, bool), Error> {
     let end = End::of(maps);
     let block = end.block + 1;
     let mut state = StateView::new(maps);
-    let mut open = parallel::OpenBlock::new(BlockId(block), RULES);
-    let result = executor::parallel::execute(&mut state, &mut open, id, sender, item)?;
+    let open = parallel::OpenBlock::new(BlockId(block), format_of(maps));
+    let (result, objection) = parallel::execute_alone(&mut state, open, evaluation, trx)?;
+    check_result(result, objection.as_ref())?;
     let row = Row {
         previous: end.hash,
         timestamp: now.max(end.timestamp),

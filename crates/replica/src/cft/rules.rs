@@ -12,7 +12,7 @@ use quorate_consensus::core::Time;
 use quorate_ledger::chain::result::{Breach, BreachCause};
 use quorate_ledger::chain::trx::MAX_MAP_WRITES;
 use quorate_ledger::encoding::proto::MapWrite;
-use quorate_ledger::governance::Coverage;
+use quorate_ledger::governance::{self, Coverage};
 use quorate_ledger::service::ccf::maps::{SINGLE, is_reserved};
 use quorate_ledger::state::{Maps, SYSTEM, State, StateView, WriteSet};
 
@@ -20,13 +20,10 @@ use super::api::{Caller, NodeId};
 use super::execute::{ReadState, set};
 use super::parallel::{self, Named};
 use super::signed::nanoseconds;
-use crate::executor::values::{Asker, Case, Judge};
+use crate::executor::values::{self, Asker, Case, Judge, Objection};
 use crate::kv::{BrokenRule, Code, Error};
 use crate::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 
-/// The language of the rules for the group's own maps. Any node may become the leader that evaluates them, and no
-/// revision tells when all nodes know a later language.
-pub const EDITION: Edition = Edition::Strict;
 /// The rules, under the name that the ledger has for their map.
 const RULES: &str = "public:quorate.rules";
 /// One row: the time of the last judged transaction, in milliseconds (8). Streams leave out maps with this prefix.
@@ -67,6 +64,12 @@ impl Stated {
 #[must_use]
 pub fn named(state: &State) -> impl Maps + '_ {
     Named(ReadState::Committed(state))
+}
+
+/// The language of the rules for the group's own maps. `state` has the names of a group with blocks.
+#[must_use]
+pub fn edition(state: &dyn Maps) -> Edition {
+    values::cft_edition_of(governance::revision(state))
 }
 
 /// RUL-3: the `time` of the next write after this state, by a clock that shows `now`. It is in nanoseconds.
@@ -116,9 +119,9 @@ impl<'a> InForce<'a> {
         }
         let named = Named(self.state);
         let (state, time_ns) = (&StateView::new(&named), nanoseconds(self.time));
-        let case = Case { edition: EDITION, state, private: false, time_ns, sender };
+        let case = Case { edition: edition(&named), state, private: false, time_ns, sender };
         if let Some(objection) = judge.objection(&case, &own, budget(own.len())) {
-            return Err(refusal(objection.write(), objection.breach(&[]), objection.part()));
+            return Err(refusal_of(&objection));
         }
         if self.time > clock(self.state) {
             set(writes, (CLOCK, &SINGLE), Some(&self.time.0.to_be_bytes().into()))?;
@@ -136,6 +139,11 @@ impl<'a> InForce<'a> {
         }
         Ok(())
     }
+}
+
+/// The error for a request to which a rule objects.
+pub(super) fn refusal_of(objection: &Objection) -> Error {
+    refusal(objection.write(), objection.breach(&[]), objection.part())
 }
 
 fn refusal((map, key): (&str, &[u8]), breach: Breach, part: Option<String>) -> Error {

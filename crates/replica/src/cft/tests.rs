@@ -11,6 +11,7 @@ mod owners;
 mod parallel;
 mod replays;
 mod restarts;
+mod revisions;
 mod rules;
 mod settling;
 mod shared;

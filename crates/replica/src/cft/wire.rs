@@ -10,7 +10,7 @@
 //! sender has introduced itself.
 
 pub(super) mod codec;
-pub(super) mod later;
+mod later;
 
 use std::sync::Arc;
 

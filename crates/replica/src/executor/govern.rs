@@ -14,7 +14,7 @@ mod names;
 mod prospect;
 mod protection;
 mod replacing;
-pub(super) mod upkeep;
+pub(crate) mod upkeep;
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::map_write::WriteError;

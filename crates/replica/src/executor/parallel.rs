@@ -12,12 +12,13 @@
 //! | PAR-7 | What a member moves to a chain leaves its balance at once, and comes back if the chain refuses it. What it moves from a chain arrives when the chain's block is final ([`assets`]). |
 //! | PAR-8 | A main group that can lose the end of its log refuses a commit that names a main block which it does not have ([`check_main_blocks`]). Certified blocks are never lost, so correct members of their chains cannot name a wrong one. |
 //! | PAR-9 | From format 4 on a WRITE takes effect in all its ledgers or in none. If the chain's part has conditions, the group checks its own at once, and keeps its writes pending until the chain's block is final (`pending`). Chains do not know each other's results, so a WRITE to several chains has conditions only in the group. |
-//! | PAR-10 | A chain's part for a map with a rule counts as one with a condition ([`terms`]). Where the group's part cannot wait, as in a `cft` group, such a WRITE has no other part. |
+//! | PAR-10 | A chain's part for a map with a rule counts as one with a condition ([`terms`]). Where the group's part cannot wait, as in a `cft` group of revision 0, such a WRITE has no other part. |
 //! | PAR-11 | A proposal releases no pending writes, because a vote must not wait for the block's budget of units. The next commit does. |
 //! | PAR-12 | A pending write locks its keys against later conditions, even if it fails in the end. So from revision 3 on the group refuses a WRITE whose own part would wait, unless all rules for `wait:*` and `wait:MAP` that cover its keys accept it. |
 //!
 //! The outcomes of the last [`KEPT`] final heights stay in the state.
 
+mod alone;
 pub mod assets;
 pub mod discarded;
 mod pending;
@@ -42,11 +43,13 @@ use quorate_ledger::parallel::{
 };
 use quorate_ledger::state::{Maps, SYSTEM, StateView};
 
+pub(crate) use self::alone::{Evaluation, execute_alone};
 use self::assets::{MAX_TRANSFERS, Transfers};
 use self::discarded::Discarded;
 pub use self::pending::OpenBlock;
+pub(super) use self::pending::write_now;
 use self::pending::{Pending, Size};
-pub(super) use self::pending::{has_pending, is_pending, write_now};
+pub(crate) use self::pending::{has_pending, is_pending, supersede};
 pub use self::records::{
     Commits, Founded, Proposal, chains, commits, final_height, founded, proposals,
 };

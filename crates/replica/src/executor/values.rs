@@ -65,6 +65,12 @@ pub fn edition_of(revision: Revision) -> Edition {
     }
 }
 
+/// The language of the rules for a `cft` group's own maps. At revision 0 it is newer than that of the group's chains.
+#[must_use]
+pub fn cft_edition_of(revision: Revision) -> Edition {
+    edition_of(revision.max(Revision::EXACT))
+}
+
 /// The budget of a write to so many keys that waits for a chain. One trx releases hundreds of these.
 pub(super) const fn waiting_budget(keys: usize) -> u64 {
     1024 + keys as u64 * (MAX_TRX_UNITS / MAX_MAP_WRITES as u64)
@@ -132,6 +138,11 @@ impl BlockRules {
             reserve: None,
             is_spent: false,
         })
+    }
+
+    /// The same rules in another language.
+    pub(super) fn in_edition(self, edition: Edition) -> Self {
+        Self { edition, ..self }
     }
 
     /// The same rules with a judge that outlives the block.

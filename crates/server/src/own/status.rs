@@ -92,6 +92,7 @@ pub async fn status(
                 role: live.role().map(str::to_owned),
                 committed_transaction_id: status.committed.to_string(),
                 last_transaction_id: status.last.to_string(),
+                revision: quorate_ledger::governance::revision(&live.governance).0,
                 stopped: status.stopped.clone(),
             });
             GroupStatus {

@@ -19,6 +19,7 @@ use quorate_ledger::encoding::revision::Revision;
 use quorate_node::govern::{Governance, Operation};
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
+use quorate_node::groups::cft::CftGroup;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::change::Wish;
 use quorate_replica::blocks::change::answers::{Answers, answers};
@@ -46,6 +47,11 @@ pub async fn update(
     input: JsonInput,
 ) -> Result<Json<StartedChange>, ApiError> {
     let id = input.group_id()?;
+    if input.value("revision").is_some()
+        && let Ok(Hosted::Cft(group)) = ctx.hosted(&id.to_string())
+    {
+        return upgrade_cft_group(&group, &pass, &input).await.map(Json);
+    }
     let start_from_epoch = input.required_number("start_from_epoch")?;
     let trx_epoch_tick = input.required_number("trx_epoch_tick")?;
     let agreement_tick_length = input.required_number("agreement_tick_length")?;
@@ -103,6 +109,34 @@ pub async fn update(
         memo,
         proposed,
     }))
+}
+
+/// A `cft` group has no producers or epochs, so only its revision can change.
+async fn upgrade_cft_group(
+    group: &CftGroup,
+    pass: &Authorization,
+    input: &JsonInput,
+) -> Result<StartedChange, ApiError> {
+    let changes_more = contract(input)?
+        != Contract { revision: revision(input)?, ..Contract::default() }
+        || input.value("producer_pubkey").is_some();
+    let Some(revision) = revision(input)?.filter(|_| !changes_more) else {
+        return Err(ApiError::invalid("in a cft group only the revision can change")
+            .hint("send only group_id and revision"));
+    };
+    let terms = govern::terms(pass, input)?;
+    let reply = quorate_node::govern::propose_upgrade(group, revision, &terms).await?;
+    let (trx_id, proposed) = govern::shown(&reply);
+    Ok(StartedChange {
+        group_id: group.id().to_string(),
+        producers: Vec::new(),
+        failable_producers: 0,
+        start_from_epoch: 0,
+        trx_epoch_tick: 0,
+        trx_id,
+        memo: terms.memo,
+        proposed,
+    })
 }
 
 /// The protocol, the format of blocks and the revision that the caller asks for. Each may be missing.

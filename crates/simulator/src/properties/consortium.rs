@@ -621,6 +621,7 @@ impl ConsortiumModel {
             | Act::OrderedIndex(_)
             | Act::RemoveOrderedIndex { .. }
             | Act::DetachedQuota { .. }
+            | Act::Upgrade(_)
             | Act::Nodes { .. } => {}
         }
         Ok(())

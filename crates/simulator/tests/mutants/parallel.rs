@@ -70,3 +70,9 @@ fn seeds_over_cft_catch_a_main_group_that_does_not_compare() {
 fn seeds_catch_half_of_a_write() {
     hunt(Mutant::ParHalfWriteStays, Protocol::Bft, "both_or_neither");
 }
+
+#[test]
+#[ignore = "slow"]
+fn seeds_over_cft_catch_half_of_a_write() {
+    hunt(Mutant::ParHalfWriteStays, Protocol::Cft, "both_or_neither");
+}

@@ -78,8 +78,9 @@ struct Upgraded<'a> {
 
 pub async fn run(api: &Api, args: UpgradeArgs) -> Result<Report> {
     let group = &args.group;
-    // The node refuses this for a `cft` group, and says why.
-    api.consensus(group).await?;
+    if let Some(cft) = api.status(group).await?.cft() {
+        return super::upgrade_cft::run(api, &args, Revision(cft.revision)).await;
+    }
     let before = Level::of(api, group).await?;
     let wanted = before.wanted(&args)?;
     if before.revision.is_none() && args.revision.is_none() {

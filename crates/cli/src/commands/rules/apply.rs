@@ -3,7 +3,6 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use quorate_cel::Edition;
 use quorate_client::Api;
 use quorate_client::answers::consortium::Difference;
 use quorate_client::answers::rules::{RuleChange, ValueRule};
@@ -35,8 +34,7 @@ const SHOWN_ENTRIES: usize = 10;
 /// The rules, lists and indexes of a group, as its node reports them.
 struct Listed {
     stored: RuleSet,
-    /// The edition in which a `cft` group evaluates its rules; `None` for a group with blocks.
-    cft: Option<Edition>,
+    is_cft: bool,
     private: bool,
 }
 
@@ -47,12 +45,7 @@ impl Listed {
         let rules = listed.rules.into_iter().map(|it| ((it.map, it.prefix), it.expression));
         let mut stored = RuleSet { rules: rules.collect(), ..RuleSet::default() };
         if info.consensus_type.eq_ignore_ascii_case("cft") {
-            let edition = match (listed.strict, listed.exact) {
-                (true, _) => Edition::Strict,
-                (false, true) => Edition::Exact,
-                (false, false) => Edition::First,
-            };
-            return Ok(Self { stored, cft: Some(edition), private: false });
+            return Ok(Self { stored, is_cft: true, private: false });
         }
         let listed = api.indexes(group).await?.answer;
         stored.ordered_indexes.extend(listed.ordered_indexes.into_iter().map(Into::into));
@@ -68,22 +61,23 @@ impl Listed {
             stored.writers.insert((list.map, list.prefix), writers);
         }
         let private = info.encryption_type.eq_ignore_ascii_case("private");
-        Ok(Self { stored, cft: None, private })
+        Ok(Self { stored, is_cft: false, private })
     }
 
     /// Adds the group's revision and members.
     async fn into_present(self, api: &Api, group: &str) -> Result<Present> {
-        let Self { stored, cft, private } = self;
-        if let Some(edition) = cft {
-            let reviewer = Reviewer { edition, parties: None };
+        let Self { stored, is_cft, private } = self;
+        let status = api.status(group).await?;
+        if is_cft {
+            let revision = Revision(status.cft().map_or(0, |cft| cft.revision));
+            let reviewer = Reviewer { edition: values::cft_edition_of(revision), parties: None };
             return Ok(Present {
                 stored,
-                kind: GroupKind::Cft(edition),
+                kind: GroupKind::Cft(revision),
                 reviewer,
                 has_proposals: true,
             });
         }
-        let status = api.status(group).await?;
         let revision = status.blocks().and_then(|it| it.revision).map_or(Revision::FIRST, Revision);
         let format = status.blocks().and_then(|it| it.block_format);
         let has_proposals = format.is_none_or(|format| Format(format).has_governance());

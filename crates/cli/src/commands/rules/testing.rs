@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use quorate_cel::{Edition, Rule};
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::quoted;
 use quorate_ledger::state::ordered::{self, Definition, ordered_indexes};
 use quorate_node::review::Reviewer;
-use quorate_replica::cft;
 use quorate_replica::executor::trial::{GroupKind, Sandbox};
 use quorate_replica::limits::MAX_TRX_UNITS;
 use serde::Serialize;
@@ -106,11 +106,11 @@ impl RulesFile {
     /// The first mistake in the file. A failed example is none.
     pub fn test(&self) -> Result<Tested> {
         let parties = self.parties()?;
-        let (kind, edition) = match parties {
-            Some(_) => (GroupKind::NEW_CONSORTIUM, Edition::NEWEST),
-            None => (GroupKind::Cft(cft::rules::EDITION), cft::rules::EDITION),
+        let kind = match parties {
+            Some(_) => GroupKind::NEW_CONSORTIUM,
+            None => GroupKind::Cft(Revision::NEWEST),
         };
-        let reviewer = Reviewer { edition, parties };
+        let reviewer = Reviewer { edition: Edition::NEWEST, parties };
         let mut warnings = self.review(&reviewer)?;
         let mut tested = self.run_examples(self.new_group(kind, &reviewer)?, &reviewer)?;
         warnings.append(&mut tested.warnings);

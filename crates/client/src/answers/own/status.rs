@@ -171,6 +171,9 @@ pub struct CftStatus {
     pub role: Option<String>,
     pub committed_transaction_id: String,
     pub last_transaction_id: String,
+    /// The revision, which selects the language of rules and the logic of parallel chains. Absent means 0.
+    #[serde(default)]
+    pub revision: u8,
     /// Why the group has stopped on this node.
     pub stopped: Option<String>,
 }

@@ -48,7 +48,9 @@ pub const IDEMPOTENCY: &str = "public:quorate.idempotency";
 
 /// The key in [`NODES_INFO`] of a row that shuts earlier releases out. They stop at a key that is no node id, in an
 /// entry and in a snapshot, whereas they pass over maps and fields that they do not know.
-pub const RELEASE: &[u8] = b"quorate-0.4";
+const RELEASE: &[u8] = b"quorate-0.8";
+/// All such keys that this release accepts. Stored ledgers have the first.
+const KNOWN_RELEASES: [&[u8]; 2] = [b"quorate-0.4", RELEASE];
 
 /// Maps with these prefixes are written by the group itself, never by users.
 const RESERVED: [&str; 2] = ["public:ccf.", "public:quorate."];
@@ -222,7 +224,7 @@ pub fn put_node(set: &mut WriteSet, node: &NodeId, info: &NodeInfo) -> Result<()
     set.put(NODES_INFO, node_key(node), row(info))
 }
 
-/// Writes the row of [`RELEASE`]. To CCF's tools it is that of a retired node.
+/// Writes the row that shuts earlier releases out. To CCF's tools it is that of a retired node.
 ///
 /// # Errors
 /// [`WriteError`] if the set is too large.
@@ -270,7 +272,9 @@ pub fn nodes(state: &State) -> Result<Vec<(NodeId, NodeInfo)>, RowError> {
 pub fn nodes_in(
     rows: impl Iterator<Item = (Key, Value)>,
 ) -> Result<Vec<(NodeId, NodeInfo)>, RowError> {
-    rows.filter(|(key, _)| key[..] != *RELEASE).map(|(key, row)| node_row(&key, &row)).collect()
+    rows.filter(|(key, _)| !KNOWN_RELEASES.contains(&&key[..]))
+        .map(|(key, row)| node_row(&key, &row))
+        .collect()
 }
 
 /// The node rows in a write set, ordered by node id; `None` for a row that the set deletes.
@@ -278,7 +282,9 @@ pub fn nodes_in(
 /// # Errors
 /// [`RowError`] if a key or a row is malformed.
 pub fn nodes_written(set: &WriteSet) -> Result<Vec<(NodeId, Option<NodeInfo>)>, RowError> {
-    let rows = set.rows(NODES_INFO).filter(|(key, row)| key[..] != *RELEASE || row.is_none());
+    let rows = set
+        .rows(NODES_INFO)
+        .filter(|(key, row)| !KNOWN_RELEASES.contains(&&key[..]) || row.is_none());
     let written = rows.map(|(key, row)| match row {
         Some(row) => node_row(key, row).map(|(node, info)| (node, Some(info))),
         None => Ok((node_id(key)?, None)),
@@ -287,7 +293,7 @@ pub fn nodes_written(set: &WriteSet) -> Result<Vec<(NodeId, Option<NodeInfo>)>, 
 }
 
 fn node_id(key: &[u8]) -> Result<NodeId, RowError> {
-    let why = || match key.strip_prefix(b"quorate-").filter(|_| key != RELEASE) {
+    let why = || match key.strip_prefix(b"quorate-").filter(|_| !KNOWN_RELEASES.contains(&key)) {
         Some(release) => format!("the group needs quorate {} or later", release.escape_ascii()),
         None => "the key is not a node id".to_owned(),
     };

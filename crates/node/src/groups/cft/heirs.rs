@@ -93,16 +93,7 @@ impl CftGroup {
         }
         let ordered =
             self.order_signed(TrxType::Committee, TrxId(Uuid::new_v4()), named.to_bytes());
-        let tx = ordered.await.map_err(|error| match error.code {
-            Code::InvalidInput => {
-                let why = format!(
-                    "{}; update the leader if it runs release 0.5.0 or earlier",
-                    error.message
-                );
-                Error::new(Code::PreconditionFailed, why)
-            }
-            _ => error,
-        })?;
+        let tx = ordered.await?;
         self.governance_after(tx).await?;
         silent.map_or(Ok(()), |node| {
             let why = format!("this node cannot reach node {node} to learn its key: start it");

@@ -8,9 +8,9 @@
 //! | [`keys`] | its keys |
 //! | [`log`] | its log on the disk |
 //! | [`recover`] | restores a service from one ledger |
+//! | `revision` | the group's revision, and whether all nodes can follow an upgrade |
 //! | [`signed`] | sends the trxs of this node's member |
 //! | `heirs` | knows the members' keys of the nodes, and names heirs |
-//! | [`releases`] | finds nodes of earlier releases before they are shut out |
 //! | [`known`] | the last known nodes of the group |
 //! | [`files`] | the places and names of its files |
 //! | [`cleanup`] | removes old files |
@@ -25,7 +25,7 @@ pub(crate) mod known;
 mod log;
 mod open;
 mod recover;
-mod releases;
+mod revision;
 mod signed;
 mod worker;
 

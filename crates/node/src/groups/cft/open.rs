@@ -18,6 +18,7 @@ use quorate_crypto::hash::sha256;
 use quorate_ledger::chain::group::GroupDescriptor;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::service::ccf::maps::{GENESIS_BLOCK, OWNER_SIGNATURE};
 use quorate_p2p::Network;
 use quorate_replica::cft::api::{Begin, Config, PeerRef};
@@ -384,7 +385,11 @@ fn begin(
                 }
             };
             let secret = node.enter(&membership).map_err(wrong)?;
-            Begin::Create { genesis: genesis(opening, &membership), secret }
+            Begin::Create {
+                genesis: genesis(opening, &membership),
+                revision: Revision::NEWEST,
+                secret,
+            }
         }
     };
     Ok((node, begin))

@@ -49,12 +49,7 @@ async fn order(group: &Hosted, id: TrxId, payload: Vec<u8>) -> Result<(), AskErr
         Hosted::Group(group) => {
             intake::send(group, Single { kind: TrxType::Parallel, id, unless: None, payload }).await
         }
-        Hosted::Cft(cft) => {
-            if quorate_replica::cft::adds(&payload, cft.id()) {
-                cft.check_releases("`add` in a write to chains needs").await?;
-            }
-            Ok(cft.order_signed(TrxType::Parallel, id, payload).await.map(drop)?)
-        }
+        Hosted::Cft(cft) => Ok(cft.order_signed(TrxType::Parallel, id, payload).await.map(drop)?),
     }
 }
 

@@ -9,7 +9,6 @@ use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::{MapWrite, ParallelPart};
 use quorate_ledger::governance::maps::RULES;
-use quorate_ledger::governance::quoted;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::{MainBlock, Terms};
 use quorate_ledger::state::State;
@@ -106,15 +105,7 @@ async fn forbidden_wait(
             Judge::default().objection_to_waiting(&present.case(&state), &writes)
         })
     });
-    let objection = objection.await.ok()??;
-    let (map, key) = objection.write();
-    let part = objection.part().map(|part| format!(" {part}")).unwrap_or_default();
-    Some(format!(
-        "a `wait:` rule does not let key {} of map {} wait for a parallel chain{part}. Neither part was written: send \
-         the parts as separate transactions, or ask the owners to change the rule",
-        quoted(&String::from_utf8_lossy(key)),
-        quoted(map)
-    ))
+    Some(objection.await.ok()??.forbidden_wait())
 }
 
 impl Chain {
@@ -236,8 +227,11 @@ impl Chain {
         (main, id): (u64, TrxId),
         height: u64,
     ) -> Result<Ending, AskError> {
-        // Only blocks of format 5 discard such a part.
-        if !matches!(hosted, Hosted::Group(group) if group.seals_in_execution()) {
+        let can_discard = match hosted {
+            Hosted::Group(group) => group.seals_in_execution(),
+            Hosted::Cft(cft) => cft.revision().covers_cft_groups(),
+        };
+        if !can_discard {
             return Ok(Ending::default());
         }
         let title = self.title.clone();

@@ -2,11 +2,10 @@
 //! one.
 //!
 //! The leader writes its own row. Any other node sends the leader a joiner's request, which contains the
-//! address and is signed with the node's key. A leader of a release that does not know this use of the
-//! request answers as it would answer a joiner, and changes nothing.
+//! address and is signed with the node's key.
 //!
 //! The new row keeps the status of the old one. The protocol sees the configuration that is in force already
-//! (RAFT-20), so the row begins no new configuration, in any release.
+//! (RAFT-20), so the row begins no new configuration.
 
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::image::Image;

@@ -15,7 +15,6 @@ use crate::cft::execute::{ReadState, check};
 use crate::cft::keys::Keys;
 use crate::cft::limits::{MAX_FORWARDS, MAX_QUEUED, MAX_WAITERS};
 use crate::cft::waits::{Origin, PendingAnswer, Waiter};
-use crate::cft::wire::later;
 use crate::kv::limits::MAX_WAIT_MS;
 use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait, execute};
 
@@ -376,7 +375,6 @@ impl<K: Keys> Member<K> {
             return;
         }
         let Some(forward) = self.forwards.take(id) else { return };
-        let result = result.map_err(later::explained);
         let origin = Origin::Local(forward.ticket);
         if forward.is_doubtful(1) {
             self.replies.doubt(forward.ticket);

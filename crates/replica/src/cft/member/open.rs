@@ -30,8 +30,8 @@ use crate::cft::forward::Forwards;
 use crate::cft::history::History;
 use crate::cft::keys::Keys;
 use crate::cft::nodes::{MEMBER_CHANGE, digest, peer_text};
-use crate::cft::parallel;
 use crate::cft::waits::Waits;
+use crate::cft::{parallel, revision};
 
 /// The view that the first node of a service leads, and the place of its first entry (RAFT-37).
 const FIRST: TxId = TxId::new(2, 1);
@@ -61,14 +61,15 @@ impl<K: Keys> Member<K> {
             ));
         }
         match begin {
-            Begin::Create { genesis, secret } => {
+            Begin::Create { genesis, revision, secret } => {
                 if let Some((view, seqno)) = recovered.beyond {
                     let (last, copy) = (TxId::default(), TxId::new(view, seqno));
                     return Err(OpenError::OldCopy { last, copy });
                 }
                 let mut member = Self::empty(env, config, keys, secret);
                 member.log.set_files(log.files());
-                let writes = member.first_entry(env, &genesis).map_err(too_large)?;
+                let mut writes = member.first_entry(env, &genesis).map_err(too_large)?;
+                revision::record(&mut writes, revision).map_err(too_large)?;
                 member.start(env, writes, FIRST)?;
                 Ok(member.opened(env))
             }
@@ -99,7 +100,6 @@ impl<K: Keys> Member<K> {
             raft,
             acquaintances: super::Contacts::default(),
             applicants: super::Applicants::new(env.now),
-            sole: super::SoleConfiguration::new(env.now),
             behind: super::Behind::default(),
             waits: Waits::default(),
             queued: std::collections::VecDeque::new(),

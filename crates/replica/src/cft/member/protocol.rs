@@ -148,7 +148,6 @@ impl<K: Keys> Member<K> {
             self.clean_up |= touched.nodes;
             self.take_snapshot_if_due(at, &writes)?;
         }
-        self.note_sole();
         let new_view = self.raft.view_at(seqno) != before;
         let raft = &self.raft;
         let decided = self.waits.decide(seqno, new_view, |tx| raft.status(tx.view, tx.seqno));

@@ -11,8 +11,6 @@
 //! only such a node's log can win an election there. The change is then *settled*, and only now do nodes
 //! report it as committed.
 
-use quorate_consensus::core::Time;
-use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::service::ccf::maps::{self, SINGLE, read_row};
@@ -21,22 +19,6 @@ use quorate_ledger::state::{Value, WriteSet};
 use super::Member;
 use crate::cft::keys::Keys;
 use crate::cft::nodes::SETTLED;
-
-/// The only configuration that is in force at this node.
-#[derive(Clone, Copy, Debug, Image)]
-pub(super) struct SoleConfiguration {
-    /// The entry that began it; 0 if the member has seen no other configuration since it was opened.
-    began: Seqno,
-    /// When this node learned that the older configurations had ended.
-    since: Time,
-}
-
-impl SoleConfiguration {
-    /// The state of a member that is opened now.
-    pub(super) const fn new(now: Time) -> Self {
-        Self { began: 0, since: now }
-    }
-}
 
 /// The commit index in a row of [`SETTLED`]; 0 if there is no row.
 pub(super) fn settled_at(row: Option<&Value>) -> Seqno {
@@ -52,15 +34,6 @@ impl<K: Keys> Member<K> {
         (!is_first && only.idx <= self.raft.commit_idx()).then_some(only.idx)
     }
 
-    /// Called after commits, which may have ended older configurations.
-    pub(super) fn note_sole(&mut self) {
-        if let [only] = self.raft.configurations()
-            && only.idx != self.sole.began
-        {
-            self.sole = SoleConfiguration { began: only.idx, since: self.now };
-        }
-    }
-
     /// The leader records in the ledger that the configurations before the present one have ended.
     pub(super) fn settle_members(&self, writes: &mut WriteSet) -> Result<(), WriteError> {
         let told = settled_at(self.log.store().head(SETTLED, &SINGLE).as_ref());
@@ -71,20 +44,14 @@ impl<K: Keys> Member<K> {
     }
 
     /// Whether every quorum of the present members can elect a leader by itself.
-    ///
-    /// A leader of an earlier release writes no such record. This node then assumes that the others have
-    /// learned of the commit from the leader's next heartbeats.
     pub(super) fn is_settled(&self) -> bool {
         if self.raft.configurations().len() > 1 {
             return false;
         }
         let Some(began) = self.successor() else { return true };
-        let written = settled_at(self.log.store().head(SETTLED, &SINGLE).as_ref()) >= began;
         let committed =
             settled_at(self.log.store().committed().get(SETTLED, &SINGLE).as_ref()) >= began;
-        let heartbeats = self.config.settings.election_timeout_ms.saturating_mul(2);
-        let is_old = !written && !self.leads() && self.now >= self.sole.since.after(heartbeats);
         // A snapshot does not contain the entry that began its configuration.
-        committed || is_old || began <= self.raft.startup_seqno()
+        committed || began <= self.raft.startup_seqno()
     }
 }

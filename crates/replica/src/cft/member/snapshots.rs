@@ -233,7 +233,7 @@ impl<K: Keys> Member<K> {
         if !due || !ends.is_some_and(|head| head.flags.ends_chunk()) {
             return Ok(());
         }
-        // A leader of an earlier release counts no bytes. Its followers must still take the snapshots that it takes.
+        // Only these snapshots restart the count. A leader of release 0.7.0 counts so, and its followers must agree.
         if self.is_due_by_settings(at, interval, self.least_txs()) {
             (self.snapshots.last, self.snapshots.last_at) = (at, self.now);
         }

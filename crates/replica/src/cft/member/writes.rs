@@ -28,11 +28,11 @@ use crate::cft::keys::Keys;
 use crate::cft::limits::{
     IDEMPOTENCY_FORGET, IDEMPOTENCY_MS, MAX_IDEMPOTENCY, MAX_WAITERS, SHARED_BYTES,
 };
-use crate::cft::parallel;
 use crate::cft::rules::{InForce, Stated};
 use crate::cft::signed::SignedTrx;
 use crate::cft::waits::{Origin, PendingAnswer};
 use crate::cft::wire::codec::write_ops;
+use crate::cft::{locks, parallel};
 use crate::kv::limits::MAX_WAIT_MS;
 use crate::kv::{Code, Error, ExecutionResult, Op, OpResult, Wait, execute};
 
@@ -203,6 +203,7 @@ impl<K: Keys> Member<K> {
     ) -> Result<ExecutionResult, Error> {
         let state = ReadState::Head(self.log.store());
         self.effort.count_versions(state, ops)?;
+        let unlocked = locks::rows(state, ops)?;
         let mut done = execute(&state, ops)?;
         // The operations name no key of the earlier writes, but a rule may read any.
         let seen =
@@ -210,6 +211,9 @@ impl<K: Keys> Member<K> {
         if let Some(rules) = InForce::at(seen, now) {
             let stated = Stated::new(node, caller);
             rules.apply(&mut self.effort.judge, stated.asker(), &mut done.writes)?;
+        }
+        for (map, key, value) in unlocked.iter() {
+            set(&mut done.writes, (map, key), value)?;
         }
         Ok(done)
     }
@@ -224,12 +228,8 @@ impl<K: Keys> Member<K> {
             let change_rows = |change: &_| self.change_rows(now, change);
             return govern::execute(store, (group, now, at), &trx, change_rows);
         }
-        let rules = InForce::at(ReadState::Head(store), now);
-        let now = rules.as_ref().map_or(now, |rules| rules.time);
-        let mut writes = parallel::execute(store, (group, now, at), &trx)?;
-        if let Some(rules) = rules {
-            rules.apply(&mut self.effort.judge, (&trx.sender).into(), &mut writes)?;
-        }
+        let now = InForce::at(ReadState::Head(store), now).map_or(now, |rules| rules.time);
+        let writes = parallel::execute(store, &mut self.effort.judge, (group, now, at), &trx)?;
         Ok(Governed { writes, change: None })
     }
 

@@ -40,11 +40,16 @@ impl World {
     /// Three nodes, whose group a majority of three keys owns.
     pub(super) fn owned(seed: u64) -> Self {
         let mut world = Self::three(seed, quiet);
+        world.share_ownership();
+        world
+    }
+
+    /// Makes the three [`keys`] the owners.
+    pub(super) fn share_ownership(&mut self) {
         let mut owners = Vec::from(keys().map(|key| key.public()));
         owners.sort();
-        let proposal = world.draft(Act::Owners(Owners::new(0, owners).expect("a record")));
-        assert_eq!(world.hand_in(&proposal, &[0, 1]), Ok(Status::Done));
-        world
+        let proposal = self.draft(Act::Owners(Owners::new(0, owners).expect("a record")));
+        assert_eq!(self.hand_in(&proposal, &[0, 1]), Ok(Status::Done));
     }
 
     pub(super) fn governance(&self) -> State {

@@ -10,14 +10,16 @@ use quorate_ledger::encoding::ids::{GroupId, TrxId};
 use quorate_ledger::encoding::proto::{
     MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
-use quorate_ledger::governance::{Act, Coverage, Draft, Message, Owners, Verdict, Vote};
+use quorate_ledger::encoding::revision::Revision;
+use quorate_ledger::governance::{Act, Coverage, Draft, Message, Owners, Status, Verdict, Vote};
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
 use quorate_ledger::parallel::{Outcome, Title};
 use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::State;
 use uuid::Uuid;
 
-use super::world::{GROUP, TestDriver, World, committed};
+use super::versions::add;
+use super::world::{GROUP, TestDriver, World, committed, put, write};
 use crate::cft::api::{Command, Ticket};
 use crate::kv::{Code, Op, Wait};
 use crate::main_group::{ChainRecord, MainGroup, MainHeights};
@@ -75,7 +77,11 @@ struct Fixture {
 impl Fixture {
     /// Three nodes and a chain of four members, two of which follow node "b".
     fn new(seed: u64) -> Self {
-        let world = World::three(seed, |_| {});
+        Self::at(seed, Revision::NEWEST)
+    }
+
+    fn at(seed: u64, revision: Revision) -> Self {
+        let world = World::three_at(seed, revision, |_| {});
         let key = |byte: u8| MemberKey::from_bytes(&[byte; 32]).expect("a key");
         let seats = [("a", key(11)), ("b", key(12)), ("b", key(13)), ("c", key(14))];
         let mut play = Self { world, seats, members: Vec::new(), trxs: 0, commits: Vec::new() };
@@ -169,6 +175,42 @@ impl Fixture {
         };
         let key = self.seats[0].1.clone();
         self.submit(node, &key, item, wait)
+    }
+
+    /// Ships an order in the group, and takes the last apple from the chain if it has `expected` apples.
+    fn ship(&mut self, order: &str, expected: &str) -> Result<(), Code> {
+        let part = |title: String, write| ParallelPart {
+            title,
+            writes: Some(MapWriteBatch { entries: vec![write] }),
+        };
+        let shipped = MapWrite {
+            map: "records".into(),
+            key: order.into(),
+            value: "1".into(),
+            ..MapWrite::default()
+        };
+        let taken = MapWrite {
+            map: "stock".into(),
+            key: b"apples".to_vec(),
+            value: "0".into(),
+            op: MapWriteOp::CompareAndSet as i32,
+            expected: Some(expected.into()),
+        };
+        let parts = vec![part(String::new(), shipped), part(title().to_string(), taken)];
+        let action = ParallelAction::Write as i32;
+        let item = ParallelItem { action, parts, ..ParallelItem::default() };
+        let key = self.seats[0].1.clone();
+        let ticket = self.submit("b", &key, item, committed(1_000));
+        self.world.run(200);
+        self.world.replies[&ticket].as_ref().map(drop).map_err(|error| error.code)
+    }
+
+    /// A chain with one apple.
+    fn stocked(seed: u64) -> Self {
+        let mut play = Self::new(seed);
+        play.put("c", "1", committed(1_000));
+        play.run(1_500);
+        play
     }
 
     fn run(&mut self, ms: u64) {
@@ -376,4 +418,64 @@ fn a_rule_of_a_lost_leader_goes_with_its_log_and_a_late_member_judges_alike() {
     play.put("b", "-4", committed(1_000));
     play.run(200);
     assert_eq!(play.apples(3), "-4");
+}
+
+#[test]
+fn a_combined_write_takes_effect_in_both_ledgers_or_in_neither() {
+    let mut play = Fixture::stocked(20);
+    assert_eq!(play.ship("lost", "5"), Ok(()));
+    assert_eq!(play.ship("kept", "1"), Ok(()));
+    assert_eq!(play.world.value("c", "kept"), None, "it waits for the chain");
+    play.run(2_000);
+    assert_eq!(play.apples(0), "0");
+    assert_eq!(play.world.value("c", "lost"), None);
+    assert_eq!(play.world.value("c", "kept").as_deref(), Some("1"));
+}
+
+#[test]
+fn a_waiting_write_fails_conditions_on_its_key_and_yields_to_a_later_write() {
+    let mut play = Fixture::stocked(21);
+    assert_eq!(play.ship("order", "1"), Ok(()));
+    let mut send = |op| {
+        let answer = play.world.answer_within(1_000, "c", write(vec![op], committed(900)));
+        answer.map(drop).map_err(|error| error.code)
+    };
+    assert_eq!(send(add("order", 1)), Err(Code::PreconditionFailed));
+    assert_eq!(send(add("other", 1)), Ok(()));
+    assert_eq!(send(put("order", "7")), Ok(()));
+    assert_eq!(send(add("order", 1)), Ok(()));
+    play.run(2_000);
+    assert_eq!(play.apples(0), "0");
+    assert_eq!(play.world.value("c", "order").as_deref(), Some("8"));
+}
+
+#[test]
+fn rules_decide_which_writes_wait_and_are_asked_again_at_the_release() {
+    let mut play = Fixture::stocked(22);
+    play.world.rule("wait:records", "key != 'urgent'");
+    assert_eq!(play.ship("urgent", "1"), Err(Code::PreconditionFailed));
+    assert_eq!(play.ship("order", "1"), Ok(()));
+    play.world.rule("records", "key != 'order'");
+    play.run(2_000);
+    assert_eq!(play.members[0].status().reason, Reason::UpToDate, "the commits are accepted");
+    assert_eq!(play.world.value("c", "order"), None);
+    assert!(!play.world.refuses("c", add("urgent", 1)), "a refused write locks nothing");
+}
+
+#[test]
+fn a_chain_judges_each_write_in_the_language_of_its_time() {
+    let mut play = Fixture::at(23, Revision::FIRST);
+    play.set_rule("a", Some("key.matches('^apples$')"));
+    play.put("a", "early", committed(1_000));
+    play.run(1_500);
+    assert_eq!(play.apples(0), "", "the function does not exist yet");
+    assert_eq!(play.world.upgrade(Revision::NEWEST), Ok(Status::Done));
+    play.put("a", "late", committed(1_000));
+    play.run(1_500);
+    assert_eq!(play.apples(0), "late");
+
+    let tip = play.tip(0);
+    play.members[0] = play.open(&play.seats[0].1);
+    play.run(1_500);
+    assert_eq!(play.tip(0), tip, "a new member derives the same blocks");
 }

@@ -1,4 +1,4 @@
-//! RUL-1 to RUL-4, and OWN-5. The strongest party is the founder, whose node leads.
+//! RUL-1 to RUL-4. The strongest party is the founder, whose node leads.
 
 use prost::Message as _;
 use quorate_ledger::chain::result::BreachCause;
@@ -7,8 +7,6 @@ use quorate_ledger::encoding::proto::{
     MapWrite, MapWriteBatch, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
 use quorate_ledger::governance::{self, Act, Coverage, Status};
-use quorate_ledger::service::ccf::Transaction;
-use quorate_ledger::service::ccf::maps::{NODES_INFO, node_of_key};
 use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::State;
 
@@ -42,7 +40,7 @@ impl World {
         self.answer_within(10_000, node, write(ops, committed(9_000))).err()
     }
 
-    fn refuses(&mut self, node: &str, op: Op) -> bool {
+    pub(super) fn refuses(&mut self, node: &str, op: Op) -> bool {
         self.refusal(node, vec![op])
             .inspect(|it| assert_eq!(it.code, Code::RefusedByRule, "{it}"))
             .is_some()
@@ -77,14 +75,6 @@ impl World {
             ParallelItem { parts: parts.collect(), ..ParallelItem::default() },
         )
     }
-
-    /// Whether a node's log has a row at which releases up to 0.3 stop: one of a node, with a key that is no id.
-    fn stops_earlier_releases(&self, node: &str) -> bool {
-        self.driver(node).log().entries.iter().any(|entry| {
-            let writes = Transaction::decode_public(entry).expect("an entry").writes;
-            writes.iter().any(|(map, key, _)| map == NODES_INFO && node_of_key(key).is_none())
-        })
-    }
 }
 
 #[test]
@@ -118,8 +108,9 @@ fn every_way_to_write_is_judged_and_a_follower_names_rule_key_and_part() {
     assert_eq!(world.refusal("c", vec![add("bolts", -9), add("bolts", 4)]), None);
 
     world.found_chain();
+    assert_eq!(world.add_in(&["", "side"], -1), Err(Code::RefusedByRule));
     for (amount, outcome) in [(-1, Err(Code::RefusedByRule)), (7, Ok(()))] {
-        assert_eq!(world.add_in(&["", "side"], amount), outcome);
+        assert_eq!(world.add_in(&[""], amount), outcome);
     }
     assert_eq!(world.value("c", "bolts").as_deref(), Some("7"));
 
@@ -151,7 +142,6 @@ fn the_sender_is_the_caller_of_the_node_that_was_asked() {
 #[test]
 fn the_founder_alone_neither_sets_nor_removes_a_rule_of_three_owners() {
     let mut world = World::owned(92);
-    assert!(world.stops_earlier_releases("c"));
     for (expression, before) in [(Some("false"), false), (None, true)] {
         let proposal = world.draft(act("records", expression));
         assert_eq!(world.hand_in(&proposal, &[0]), Ok(Status::Open));
@@ -177,14 +167,13 @@ fn a_rule_that_is_rolled_back_has_refused_nobody_for_good() {
     assert!(world.answer_after(10, "a", sets).is_ok());
     let early = world.answer_after(10, "a", write(vec![put("k", "1")], Wait::Response));
     assert_eq!(early.map_err(|error| error.code), Err(Code::RefusedByRule));
-    assert!(world.stops_earlier_releases("a"));
     let patient = world.command("a", write(vec![put("k", "2")], committed(30_000)));
     world.run(5_000);
     world.put("b", "other", "1");
     world.heal();
     world.run(5_000);
     assert_ne!(world.replies[&patient].as_ref().err().map(|it| it.code), Some(Code::RefusedByRule));
-    assert!(!world.stops_earlier_releases("a") && !world.refuses("a", put("k", "3")));
+    assert!(!world.refuses("a", put("k", "3")));
     world.assert_alike_after(200);
 }
 
@@ -245,14 +234,4 @@ fn costly_writes_take_turns_and_a_full_request_fits_its_budget() {
     }
     let full = (0..MAX_OPS).map(|key| put(&key.to_string(), "1")).collect();
     assert_eq!(world.refusal("a", full), None);
-}
-
-#[test]
-fn only_what_earlier_releases_would_get_wrong_shuts_them_out() {
-    let mut world = World::three(97, quiet);
-    world.found_chain();
-    assert_eq!(world.refusal("b", vec![add("bolts", 1)]), None);
-    assert!(!world.stops_earlier_releases("c"));
-    assert_eq!(world.add_in(&["side"], 1), Ok(()));
-    assert!(world.stops_earlier_releases("c"));
 }

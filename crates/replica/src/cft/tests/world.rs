@@ -14,6 +14,7 @@ use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::chain::genesis::GenesisBlock;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::service::ccf::maps::GENESIS_BLOCK;
 use quorate_ledger::service::ccf::snapshot::{self, SnapshotError};
 use quorate_ledger::service::ccf::{Head, LedgerSecret, Notary, TxId};
@@ -293,12 +294,16 @@ impl World {
 
     /// A service of one node, "a".
     pub fn lone(seed: u64, settings: fn(&mut Config)) -> Self {
+        Self::lone_at(seed, Revision::NEWEST, settings)
+    }
+
+    fn lone_at(seed: u64, revision: Revision, settings: fn(&mut Config)) -> Self {
         let mut world = Self::new(seed);
         world.settings = settings;
         let keys = HashKeys::founder("a", b"service key");
         let genesis = GenesisBlock::build(&owner(), GroupId::from_random(GROUP), 0);
         let genesis = [(GENESIS_BLOCK.to_vec(), genesis.to_bytes())].into();
-        let begin = Begin::Create { genesis, secret: secret() };
+        let begin = Begin::Create { genesis, revision, secret: secret() };
         world.open("a", keys, MemoryLog::default(), begin);
         world.run(20);
         world
@@ -306,7 +311,12 @@ impl World {
 
     /// A service of three nodes "a", "b" and "c". Node "a" leads.
     pub fn three(seed: u64, settings: fn(&mut Config)) -> Self {
-        let mut world = Self::lone(seed, settings);
+        Self::three_at(seed, Revision::NEWEST, settings)
+    }
+
+    /// The same with this revision.
+    pub fn three_at(seed: u64, revision: Revision, settings: fn(&mut Config)) -> Self {
+        let mut world = Self::lone_at(seed, revision, settings);
         world.grow(["b", "c"]);
         world
     }

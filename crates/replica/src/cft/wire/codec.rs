@@ -293,11 +293,8 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, CodecError> {
 const SHARING: Consistency = Consistency::Committed;
 
 /// Writes forwarded commands. Where the caller changes, a read of the map without a name comes
-/// first, whose key names the caller of the following writes. Leaders of releases that record no
-/// callers refuse that read, and the sender ignores the refusal, because it has no command 0.
-///
-/// The read's consistency is [`SHARING`] if these writes may share entries. Leaders of release 0.3
-/// ignore it, and give each write an entry.
+/// first, whose key names the caller of the following writes.
+/// The read's consistency is [`SHARING`] if these writes may share entries.
 fn write_forwards(writer: &mut Writer, commands: &[(u64, Command)]) {
     let (mut all, mut named) = (Vec::with_capacity(commands.len() + 1), (&Caller::Unknown, false));
     for (id, command) in commands {

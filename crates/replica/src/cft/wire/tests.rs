@@ -155,12 +155,3 @@ fn each_forwarded_write_keeps_its_caller_and_its_consent_to_share() {
     let group = GroupId(uuid::Uuid::nil());
     assert_eq!(Packet::decode(&packet.encode(group)), Ok((group, packet)));
 }
-
-/// All releases check a forwarded request as this one checks a caller's.
-#[test]
-fn a_leader_that_knows_no_add_refuses_it_and_the_caller_learns_why() {
-    let wrapped = later::wrap(&Op::Add { map: "m".into(), key: vec![], amount: 1 });
-    let Some(known @ Op::CompareAndSet { .. }) = wrapped else { panic!("{wrapped:?}") };
-    let refusal = crate::kv::check_ops(&[known], false, None).expect_err("the map is reserved");
-    assert!(later::explained(refusal).message.starts_with("the leader runs release 0.3"));
-}

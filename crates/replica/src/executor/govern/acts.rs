@@ -156,6 +156,7 @@ pub(super) fn carry_out(
                 ordered::remove(state, map, name).map_err(|why| invalid(&why))
             }
             Act::Nodes { .. } => Err(invalid("only a cft group has trusted nodes")),
+            Act::Upgrade(_) => Err(invalid(protection::UPGRADE_NEEDS_CHANGE)),
         };
         done.map_err(|denied| (at, denied))?;
     }

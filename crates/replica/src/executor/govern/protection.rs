@@ -4,7 +4,7 @@
 //! |---|---|
 //! | PRO-1 | Only acts 2 and 13 choose a threshold. A removal can lower that of the record, and each join restores as much of the chosen one as the owners can reach. |
 //! | PRO-2 | While invitations must be bound, the state has no unbound one. No block takes the vote that would make one, so its proposal stays open for an approval that names a key. |
-//! | PRO-3 | Before revision 1 no block takes a proposal with an act 13 to 16, because release 0.4.0 cannot decode it. The same holds for acts 18 and 19 before revision 3. |
+//! | PRO-3 | Before revision 1 no block takes a proposal with an act 13 to 16, because release 0.4.0 cannot decode it. The same holds for acts 18 and 19 before revision 3, and for act 20 at every revision. |
 
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::result::Reason;
@@ -19,9 +19,16 @@ use super::Denied;
 use super::acts::{end_invitations, invalid};
 use crate::executor::ordered;
 
+/// Why a group with blocks refuses act 20.
+pub(super) const UPGRADE_NEEDS_CHANGE: &str =
+    "a poa or bft group raises its revision in a consensus change: run `quorate group upgrade`";
+
 /// PRO-3.
 pub(super) fn check_revision(state: &dyn Maps, acts: &[Act]) -> Result<(), Denied> {
     let revision = governance::revision(state);
+    if acts.iter().any(|act| matches!(act, Act::Upgrade(_))) {
+        return Err(Denied(Reason::OldFormat, UPGRADE_NEEDS_CHANGE.to_owned()));
+    }
     let is_ordered =
         |act: &Act| matches!(act, Act::OrderedIndex(_) | Act::RemoveOrderedIndex { .. });
     if !revision.has_ordered_indexes() && acts.iter().any(is_ordered) {

@@ -37,21 +37,28 @@ pub(super) fn close(
     position: &Position<'_>,
 ) -> Result<(), WriteError> {
     if governance::revision(parent).spares_ended_proposals() {
-        expire_sample(state, position)?;
-        file_ends(state)?;
-        index_earlier(state)?;
+        retain_proposals(state, &position.previous, position.timestamp)?;
     }
     mark_applications(state)
 }
 
-/// Deletes what has expired among the proposals whose ids follow the parent's hash. That reaches each in time, and
-/// needs no index.
-fn expire_sample(state: &mut StateView<'_>, position: &Position<'_>) -> Result<(), WriteError> {
-    let from = &position.previous.0[..];
+/// RET-1, RET-2, in a group of any kind. `sample` is a hash that differs from call to call.
+pub(crate) fn retain_proposals(
+    state: &mut StateView<'_>,
+    sample: &Digest,
+    now: i64,
+) -> Result<(), WriteError> {
+    expire_sample(state, sample, now)?;
+    file_ends(state)?;
+    index_earlier(state)
+}
+
+/// Deletes what has expired among the proposals whose ids follow a hash. That reaches each in time, and needs no index.
+fn expire_sample(state: &mut StateView<'_>, from: &Digest, now: i64) -> Result<(), WriteError> {
+    let from = &from.0[..];
     let before = state.iter(PROPOSALS).take_while(|(id, _)| id[..] < *from);
     let sample = state.iter_from(PROPOSALS, from).chain(before).take(MAX_SAMPLED_PROPOSALS);
-    let due = sample
-        .filter(|(_, value)| Head::of(value).is_some_and(|it| it.expiry < position.timestamp));
+    let due = sample.filter(|(_, value)| Head::of(value).is_some_and(|it| it.expiry < now));
     Vec::from_iter(due).into_iter().try_for_each(|(id, _)| state.delete(PROPOSALS, id))
 }
 

@@ -135,13 +135,23 @@ impl Writers {
 }
 
 /// Whether any key has a pending write. Most groups have none, and need not hash their keys.
-pub(in crate::executor) fn has_pending(state: &StateView<'_>) -> bool {
+pub(crate) fn has_pending(state: &StateView<'_>) -> bool {
     quorate_ledger::state::Maps::has_rows(state, KEYS)
 }
 
 /// Whether a pending write may still change a key.
-pub(in crate::executor) fn is_pending(state: &StateView<'_>, map: &str, key: &[u8]) -> bool {
+pub(crate) fn is_pending(state: &StateView<'_>, map: &str, key: &[u8]) -> bool {
     !Writers::of(state, map, key).ids.is_empty()
+}
+
+/// Cancels the pending writes of a key, because a later write has taken effect.
+pub(crate) fn supersede(
+    state: &mut StateView<'_>,
+    map: &str,
+    key: &[u8],
+) -> Result<(), WriteError> {
+    let writers = Writers::of(state, map, key);
+    if writers.ids.is_empty() { Ok(()) } else { state.delete(KEYS, writers.row) }
 }
 
 /// The result of a batch that has a condition on a key with a pending write.
@@ -171,10 +181,7 @@ pub(in crate::executor) fn write_now(
     let result = undecided(state, batch).map_or_else(|| maps(state), Ok)?;
     if result == TrxResult::Done {
         for write in &batch.entries {
-            let writers = Writers::of(state, &write.map, &write.key);
-            if !writers.ids.is_empty() {
-                state.delete(KEYS, writers.row)?;
-            }
+            supersede(state, &write.map, &write.key)?;
         }
     }
     Ok(result)

@@ -79,10 +79,7 @@ pub(in crate::executor) fn note_removal(
 }
 
 /// Call it before the end of a block raises the revision, which decides on the language of the rules.
-pub(in crate::executor) fn note_revision(
-    state: &mut StateView<'_>,
-    block: BlockId,
-) -> Result<(), WriteError> {
+pub(crate) fn note_revision(state: &mut StateView<'_>, block: BlockId) -> Result<(), WriteError> {
     if is_used(state) { note(state, (block, u32::MAX), (OF_GROUP, REVISION)) } else { Ok(()) }
 }
 

@@ -1,6 +1,6 @@
 //! A group in memory, for the examples of a rules file.
 
-use quorate_cel::{Edition, Rule};
+use quorate_cel::Rule;
 use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::ids::BlockId;
@@ -13,7 +13,7 @@ use quorate_ledger::state::{State, StateView, WriteSet};
 
 use super::{NextBlock, Outcome, Trial, check_guard, execute};
 use crate::executor::govern::dry_run;
-use crate::executor::values::{Asker, Case};
+use crate::executor::values::{self, Asker, Case};
 
 /// What the rules of a group depend on, beside its members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,8 +27,8 @@ pub enum GroupKind {
         /// Whether only members read and write.
         closed: bool,
     },
-    /// A `cft` group whose leader evaluates rules in this edition.
-    Cft(Edition),
+    /// A `cft` group with this revision.
+    Cft(Revision),
 }
 
 impl GroupKind {
@@ -74,8 +74,9 @@ impl Sandbox {
     /// # Errors
     /// If `members` has no room for two more rows.
     pub fn new(kind: GroupKind, mut members: WriteSet) -> Result<Self, WriteError> {
-        if let GroupKind::Blocks { revision, .. } = kind {
-            members.put(GROUP, REVISION, [revision.0])?;
+        let (GroupKind::Blocks { revision, .. } | GroupKind::Cft(revision)) = kind;
+        members.put(GROUP, REVISION, [revision.0])?;
+        if let GroupKind::Blocks { .. } = kind {
             members.put(QUOTAS, [], u64::MAX.to_be_bytes())?;
         }
         let mut state = State::new();
@@ -202,7 +203,8 @@ impl Sandbox {
     fn try_write(&self, sender: Asker<'_>, time_ns: i64, batch: &MapWriteBatch) -> Outcome {
         let state = &StateView::new(&self.state);
         match self.kind {
-            GroupKind::Cft(edition) => {
+            GroupKind::Cft(revision) => {
+                let edition = values::cft_edition_of(revision);
                 let case = Case { edition, state, private: false, time_ns, sender };
                 self.trial.in_cft_group(&case, batch)
             }

@@ -75,7 +75,7 @@ pub fn fits(
     } else if !edition.has_library() && bytes > MAX_RULE_BYTES {
         Err(format!(
             "the rules would have {bytes} bytes together, but this group allows at most {MAX_RULE_BYTES}. Up to \
-             {MAX_LONG_RULE_BYTES} bytes need revision 3, which a poa or bft group enables with `quorate group upgrade`"
+             {MAX_LONG_RULE_BYTES} bytes need revision 3, which `quorate group upgrade` enables"
         ))
     } else if bytes > MAX_LONG_RULE_BYTES {
         Err(format!(

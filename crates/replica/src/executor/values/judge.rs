@@ -167,6 +167,19 @@ impl Objection {
         (&self.map, &self.key)
     }
 
+    /// PAR-12: the message for the sender, if this is an objection to waiting.
+    #[must_use]
+    pub fn forbidden_wait(&self) -> String {
+        let (map, key) = self.write();
+        let part = self.part().map(|part| format!(" {part}")).unwrap_or_default();
+        format!(
+            "a `wait:` rule does not let key {} of map {} wait for a parallel chain{part}. Neither part was written: send \
+             the parts as separate transactions, or ask the owners to change the rule",
+            governance::quoted(&String::from_utf8_lossy(key)),
+            governance::quoted(map)
+        )
+    }
+
     /// The named check that has decided. A budget ends in any check, whose message would mislead.
     #[must_use]
     pub fn check(&self) -> Option<Check> {

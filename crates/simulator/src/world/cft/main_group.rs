@@ -35,7 +35,7 @@ impl MainProtocol for Cft {
     const MAP_PREFIX: &'static str = "public:";
 
     fn is_atomic(_: &CftWorld) -> bool {
-        false
+        true
     }
 
     fn form(world: &mut CftWorld) {

@@ -10,6 +10,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::chain::genesis::GenesisBlock;
 use quorate_ledger::encoding::codec::{Canonical as _, CodecError};
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::service::ccf::Notary as _;
 use quorate_ledger::service::ccf::maps::GENESIS_BLOCK;
 use quorate_replica::cft::api::{Address, Begin, Command, Config, Input, Notice, Output, Ticket};
@@ -144,7 +145,11 @@ impl CftWorld {
                 keys.enter(&self.play.service).expect("its own service");
                 let secret = self.play.secret.clone();
                 match self.recovery(node, &keys) {
-                    _ if is_empty => Begin::Create { genesis: self.genesis(), secret },
+                    _ if is_empty => Begin::Create {
+                        genesis: self.genesis(),
+                        revision: Revision::NEWEST,
+                        secret,
+                    },
                     Some((endorsement, handover)) => {
                         Begin::Recover { secret, endorsement, handover }
                     }

@@ -106,7 +106,7 @@ fn a_file_that_no_group_accepts_is_a_mistake() {
         ),
         ((1..=5).map(ordered).collect(), "line 13, column 22: a map has at most 4 ordered"),
         (["a", "b"].map(long).concat(), "line 3, column 6: the rules would have"),
-        (of_cft(&long("a")), "4096"),
+        (of_cft(&["a", "b"].map(long).concat()), "the rules would have"),
         (of_cft("[map.a]\nindexes = ['a']"), "a cft group has no indexes"),
         (of_cft("[map.a]\ndetached = true"), "cannot be detached"),
     ] {

@@ -119,6 +119,12 @@ fn only_revision_3_takes_the_acts() {
 }
 
 #[test]
+fn no_block_takes_the_upgrade_of_a_cft_group() {
+    let mut firms = Firms::open(Encryption::Public, Protocol::Bft).revised();
+    assert_eq!(firms.decide(vec![Act::Upgrade(Revision::NEWEST)], &[0]), Err(Reason::OldFormat));
+}
+
+#[test]
 fn an_index_needs_a_free_name_a_readable_map_and_room() {
     let mut firms = Firms::open(Encryption::Public, Protocol::Bft).revised();
     let most = (0..MAX_MAP_INDEXES).map(|name| index("m", &name.to_string(), "n"));
