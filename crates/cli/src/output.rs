@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use quorate_ledger::encoding::json::RawJsonBuf;
 use quorate_node::telemetry;
 use serde::Serialize;
 use serde_json::Value;
-use serde_json::value::{RawValue, to_raw_value};
 
 pub use self::detail::Detail;
 pub use self::rows::{TextTable, table};
@@ -39,7 +39,7 @@ pub struct Report {
     /// JSON text in place of `value`, for posts: a [`Value`] cannot hold every number and string of JSON.
     exact: Option<String>,
     /// Further fields of `value`, with each item as JSON text.
-    lists: BTreeMap<&'static str, Vec<Box<RawValue>>>,
+    lists: BTreeMap<&'static str, Vec<RawJsonBuf>>,
     /// Whether `human` is a stored value, which pipes and files get unchanged.
     verbatim: bool,
     /// A list that neither `value` nor `human` contains.
@@ -82,7 +82,7 @@ impl Report {
         name: &'static str,
         items: impl Iterator<Item = impl Serialize>,
     ) -> Self {
-        self.lists.insert(name, items.map(|item| raw(&to_json(&item))).collect());
+        self.lists.insert(name, items.map(|item| RawJsonBuf::of(&to_json(&item))).collect());
         self
     }
 
@@ -113,9 +113,11 @@ impl Report {
         match (&self.exact, &self.value) {
             (Some(exact), _) => exact.clone(),
             (None, Value::Object(fields)) if !self.lists.is_empty() => {
-                let fields = fields.iter().map(|(name, value)| (name.as_str(), raw(value)));
-                let lists = self.lists.iter().map(|(name, items)| (*name, raw(items)));
-                Box::<str>::from(raw(&BTreeMap::from_iter(fields.chain(lists)))).into()
+                let fields =
+                    fields.iter().map(|(name, value)| (name.as_str(), RawJsonBuf::of(value)));
+                let lists = self.lists.iter().map(|(name, items)| (*name, RawJsonBuf::of(items)));
+                serde_json::to_string(&BTreeMap::from_iter(fields.chain(lists)))
+                    .expect("a JSON value can be written")
             }
             (None, value) => value.to_string(),
         }
@@ -128,8 +130,8 @@ impl Report {
         Self::new(value, human)
     }
 
-    /// A report whose JSON keeps the [`RawValue`]s of `value`
-    /// verbatim. Without `human` its text is the pretty-printed JSON.
+    /// A report whose JSON keeps each [`RawJsonBuf`] of `value` verbatim. Without `human` its text is the
+    /// pretty-printed JSON.
     #[must_use]
     pub fn exact(value: &impl Serialize, human: Option<String>) -> Self {
         let written = "a JSON value can be written";
@@ -222,10 +224,6 @@ pub fn print_note(text: &str) {
 #[must_use]
 pub fn to_json(result: &impl Serialize) -> Value {
     serde_json::to_value(result).expect("a result can be written as JSON")
-}
-
-fn raw(value: &impl Serialize) -> Box<RawValue> {
-    to_raw_value(value).expect("a JSON value can be written")
 }
 
 /// JSON with line breaks.

@@ -1,8 +1,8 @@
 //! The node whose group the tests copy.
 
+use quorate_ledger::encoding::json::RawJson;
 use quorate_tests::prelude::*;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::value::RawValue;
 use tempfile::NamedTempFile;
 
 /// One node with one group.
@@ -52,7 +52,7 @@ impl SourceNode {
 
     /// Posts a JSON text, and waits for its block.
     pub async fn post_json(&self, json: &str) {
-        let (api, post) = (self.cluster.api("p1"), RawValue::from_string(json.to_owned()));
+        let (api, post) = (self.cluster.api("p1"), RawJson::parse(json.as_bytes()));
         let trx = api.post_content(&self.id, &post.expect("JSON")).await.expect("accepted");
         let group = self.group.as_ref().expect("a group with blocks");
         group.packaged(&api, &[trx], LIMIT).await.expect("ordered");

@@ -1,7 +1,7 @@
 //! Posts and values that a receiver's JSON parser rejects.
 
+use quorate_ledger::encoding::json::RawJson;
 use quorate_tests::prelude::*;
-use serde_json::value::RawValue;
 
 use super::{Setup, sink};
 use crate::services::source::succeeds;
@@ -14,12 +14,15 @@ async fn no_post_or_value_stops_the_receiver_of_the_manual() {
     let (api, mut alice) = (Api::new(&setup.node.api, None), setup.client(None));
     let number = format!(r#"{{"n":{}}}"#, "9".repeat(4400));
     let nested = format!(r#"{{"n":{}{}}}"#, "[".repeat(20_000), "]".repeat(20_000));
-    let posts = [number.as_str(), r#"{"s":"\ud800"}"#];
+    let reserved = r#"{"$serde_json::private::RawValue":1}"#;
+    let posts = [reserved, number.as_str(), r#"{"s":"\ud800"}"#];
     for post in posts {
-        let post = RawValue::from_string(post.to_owned()).expect("JSON");
+        let post = RawJson::parse(post.as_bytes()).expect("JSON");
         api.post_content(&setup.node.id, &post).await.expect("accepted");
     }
-    for value in [number.as_str(), nested.as_str(), "no JSON", "[]", r#"{"state":"paid"}"#] {
+    for value in
+        [number.as_str(), nested.as_str(), reserved, "no JSON", "[]", r#"{"state":"paid"}"#]
+    {
         alice.put("orders", "1", value).await.expect("written");
     }
     alice.put("orders", "1", [0xff_u8]).await.expect("written");

@@ -16,12 +16,12 @@ use quorate_client::limits::MAX_TEXT;
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::json::RawJsonBuf;
 use quorate_ledger::proofs::anchored::KeyFact;
 use quorate_ledger::proofs::{Content, ProofFile, ProvedWrite, Trust, WriteFile};
 use quorate_ledger::service::request::version_of;
 use quorate_ledger::state::MAX_VALUE;
 use serde::Serialize;
-use serde_json::value::RawValue;
 
 use super::detached::{self, Resolved};
 use super::idempotency::Key;
@@ -410,7 +410,7 @@ async fn add(kv: &KvApi, map: &str, key: &str, amount: i64, flags: &WriteFlags) 
 
 async fn batch(kv: &KvApi, ops: &str, flags: &WriteFlags) -> Result<Report> {
     // The node must see a field that an operation has twice, so the operations stay text.
-    let ops: Vec<Box<RawValue>> =
+    let ops: Vec<RawJsonBuf> =
         serde_json::from_str(&input::text_or_file(ops)?).map_err(|error| {
             let or = if input::is_file(ops) { "" } else { ", and no file has this name" };
             CliError::usage(format!("the operations are not a JSON list{or}: {error}"))

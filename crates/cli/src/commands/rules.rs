@@ -25,11 +25,11 @@ use quorate_client::answers::consortium::Difference;
 use quorate_client::answers::rules::{RefusedEntry, RuleCheck, ValueRule};
 use quorate_client::calls::rules::TestedWrite;
 use quorate_client::{Api, ApiError};
+use quorate_ledger::encoding::json::RawJson;
 use quorate_ledger::governance::Coverage;
 use quorate_ledger::governance::privacy::{self, RuleParts};
 use quorate_replica::limits::MAX_TRX_UNITS;
 use serde::Serialize;
-use serde_json::value::RawValue;
 
 use super::proposal::{made, options};
 use super::stream::service_group;
@@ -169,8 +169,8 @@ impl Store for OnlyMember<'_> {
 
 fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Report> {
     #[derive(Serialize)]
-    struct Evaluated {
-        value: Box<RawValue>,
+    struct Evaluated<'a> {
+        value: RawJson<'a>,
         units: u64,
     }
     let rule =
@@ -191,7 +191,7 @@ fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Rep
     let value = rule.evaluate(&mut scope, 0, &mut budget);
     let text = value.map_err(|error| marked(ErrorKind::Failed, expression, &error))?.to_string();
     let human = inline(&text);
-    let value = RawValue::from_string(text).expect("a value shows itself as JSON");
+    let value = RawJson::parse(text.as_bytes()).expect("a value shows itself as JSON");
     Ok(Report::exact(&Evaluated { value, units: MAX_TRX_UNITS - budget.left() }, Some(human)))
 }
 

@@ -222,7 +222,7 @@ fn human(event: &Event, map: Option<&str>) -> Option<String> {
         }
         EventKind::Post => {
             let post: Post<'_> = event.read().unwrap_or_default();
-            let content = post.content.map(ToString::to_string);
+            let content = post.content.map(|content| content.to_string());
             let content = shown(content, post.content_base64, post.unreadable);
             format!("{place}  post of {}: {content}", post.sender_name.unwrap_or(post.sender))
         }

@@ -11,6 +11,7 @@ use quorate_client::calls::ledger::Claimed;
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::json::{RawJson, RawJsonBuf};
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::governance::RuleRefusal;
 use quorate_ledger::proofs::ReceiptFile;
@@ -18,7 +19,6 @@ use quorate_ledger::proofs::anchored::Facts;
 use quorate_node::limits::MAX_TEXT;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
-use serde_json::value::RawValue;
 
 use super::block::{first_block, views_file};
 use super::bulk::posts;
@@ -75,7 +75,7 @@ fn posts_of(data: String) -> Result<Input> {
     let (mut source, mut head) = (input::open(path)?, Vec::new());
     let read = source.by_ref().take(MAX_TEXT + 1).read_to_end(&mut head);
     let has_ended = read.map_err(|error| input::unreadable(path, error))? as u64 <= MAX_TEXT;
-    let is_one = |text: &String| has_ended && serde_json::from_str::<&RawValue>(text).is_ok();
+    let is_one = |text: &String| has_ended && RawJson::parse(text.as_bytes()).is_ok();
     if let Some(text) = input::text_of(path, &head).ok().filter(is_one) {
         if input::is_stdin(path) {
             return Ok(Input::One(text));
@@ -104,11 +104,11 @@ async fn post(
     key: &Key,
     wait: Option<Duration>,
 ) -> Result<Report> {
-    let data: Box<RawValue> = serde_json::from_str(data).map_err(|e| {
+    let data = RawJson::parse(data.as_bytes()).map_err(|e| {
         CliError::usage(format!("the data is not JSON, and no file has this name: {e}"))
             .hint("'{\"a\": 1}'")
     })?;
-    if !data.get().starts_with('{') {
+    if !data.is_object() {
         return Err(CliError::usage("the data is not a JSON object").hint("'{\"a\": 1}'"));
     }
     let answer = api.post_once(group, &data, key.text()).await;
@@ -266,7 +266,7 @@ struct Post {
     #[serde(flatten)]
     trx: Value,
     #[serde(rename = "Content", skip_serializing_if = "Option::is_none")]
-    content: Option<Box<RawValue>>,
+    content: Option<RawJsonBuf>,
 }
 
 impl Post {
@@ -277,7 +277,7 @@ impl Post {
             return (Self { trx, content: None }, UNREADABLE.to_owned());
         }
         let text = str::from_utf8(&post.trx.data).unwrap_or_default();
-        let content = quorate_ledger::chain::post::json(text.as_bytes()).map(RawValue::to_owned);
+        let content = quorate_ledger::chain::post::json(text.as_bytes()).map(RawJsonBuf::from);
         let shown = if content.is_some() { one_line(text) } else { text.to_owned() };
         (Self { trx, content }, shown)
     }
@@ -365,7 +365,7 @@ async fn proved(
     }
     proof_file::write(path, &file)?;
     let post = item.plaintext.as_deref().filter(|_| item.trx.trx_type() == Some(TrxType::Post));
-    let content = post.and_then(quorate_ledger::chain::post::json).map(RawValue::to_owned);
+    let content = post.and_then(quorate_ledger::chain::post::json).map(RawJsonBuf::from);
     let trx = to_json(&Found { trx: shown, refused, verified });
     Ok(Report::exact(&Post { trx, content }, None))
 }

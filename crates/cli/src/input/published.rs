@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use quorate_ledger::chain::anchor::{Anchor, AnchorError};
+use quorate_ledger::encoding::json::RawJson;
 use serde::de::{Deserializer as _, IgnoredAny, MapAccess, Visitor};
-use serde_json::value::RawValue;
 
 use super::{is_file, is_stdin, name, text_or_file, unreadable};
 use crate::error::{CliError, Result};
@@ -64,8 +64,8 @@ fn read(argument: &str, what: &str, fields: &[&str]) -> Result<String> {
         CliError::usage(format!("{source} {how}"))
             .hint(format!("`quorate group {what} GROUP` prints the {what}"))
     };
-    let found = match serde_json::from_str::<&RawValue>(&text) {
-        Ok(json) if json.get().starts_with('{') => fields
+    let found = match RawJson::parse(text.as_bytes()) {
+        Ok(json) if json.is_object() => fields
             .iter()
             .find_map(|field| string_at(json, field))
             .ok_or_else(|| lacks(format!("is JSON without the field {what:?}")))?,
@@ -79,7 +79,7 @@ fn read(argument: &str, what: &str, fields: &[&str]) -> Result<String> {
 }
 
 /// The string at a JSON pointer. Other values are skipped without being built, because a report can have any number.
-fn string_at(json: &RawValue, pointer: &str) -> Option<String> {
+fn string_at(json: RawJson<'_>, pointer: &str) -> Option<String> {
     let found = pointer.split('/').skip(1).try_fold(json, |object, name| {
         serde_json::Deserializer::from_str(object.get()).deserialize_map(Field(name)).ok()?
     })?;
@@ -90,7 +90,7 @@ fn string_at(json: &RawValue, pointer: &str) -> Option<String> {
 struct Field<'a>(&'a str);
 
 impl<'de> Visitor<'de> for Field<'_> {
-    type Value = Option<&'de RawValue>;
+    type Value = Option<RawJson<'de>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")

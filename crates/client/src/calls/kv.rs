@@ -289,8 +289,8 @@ impl KvApi {
         self.get::<Entries>(&path).await?.decode(&path)
     }
 
-    /// Writes and reads several keys atomically. A [`RawValue`](serde_json::value::RawValue) is sent exactly as
-    /// written.
+    /// Writes and reads several keys atomically. A [`RawJson`](quorate_ledger::encoding::json::RawJson) is sent
+    /// exactly as written.
     ///
     /// # Panics
     /// If `ops` has no form in JSON.

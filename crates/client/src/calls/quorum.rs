@@ -3,7 +3,6 @@
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::json;
-use serde_json::value::RawValue;
 
 use crate::answers::Received;
 use crate::answers::detached::HeldValues;
@@ -169,8 +168,8 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/seed?include_chain_url={chain_url}")).await
     }
 
-    /// Posts an object and returns the id of its trx. A [`RawValue`] is posted
-    /// exactly as written.
+    /// Posts an object and returns the id of its trx. A
+    /// [`RawJson`](quorate_ledger::encoding::json::RawJson) is posted exactly as written.
     pub async fn post_content(
         &self,
         group: &str,
@@ -186,14 +185,18 @@ impl Api {
     }
 
     /// Posts under an idempotency key. Returns the trx id, and whether the node had the post already.
+    ///
+    /// # Panics
+    /// If `data` has no form in JSON.
     pub async fn post_once(
         &self,
         group: &str,
-        data: &RawValue,
+        data: &(impl Serialize + ?Sized),
         key: &str,
     ) -> Result<(String, bool), ApiError> {
-        let (path, body) =
-            (format!("/api/v1/group/{group}/content"), format!(r#"{{"data":{data}}}"#));
+        let path = format!("/api/v1/group/{group}/content");
+        let data = serde_json::to_string(data).expect("a post is JSON");
+        let body = format!(r#"{{"data":{data}}}"#);
         let answer =
             self.call(Method::POST, &path, body.into(), &[("idempotency-key", key)]).await?;
         match serde_json::from_slice(&answer.body) {

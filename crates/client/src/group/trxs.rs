@@ -10,6 +10,7 @@ use quorate_ledger::chain::key_check::MapPayload;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::json::parse_value;
 use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::proofs::anchored::{Facts, ProvedClaim};
 use quorate_ledger::proofs::{Content, ProvedItem, VerifiedViews};
@@ -72,8 +73,7 @@ impl Group {
         if readers.is_some() && item.plaintext.is_none() {
             return Err(Error::Unverifiable(STAYS_CLOSED));
         }
-        let posted =
-            item.plaintext.as_deref().and_then(|text| serde_json::from_slice::<Value>(text).ok());
+        let posted = item.plaintext.as_deref().and_then(|text| parse_value(text).ok());
         require(
             item.trx.trx_type() == Some(TrxType::Post) && posted.as_ref() == Some(content),
             OTHER_REQUEST,

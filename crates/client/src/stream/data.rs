@@ -4,8 +4,8 @@ use std::ops::Not;
 
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::json::RawJson;
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
@@ -27,7 +27,7 @@ pub struct Post<'a> {
     pub time: String,
     /// The content if it is JSON.
     #[serde(borrow, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
-    pub content: Option<&'a RawValue>,
+    pub content: Option<RawJson<'a>>,
     /// The content if it is not JSON. The encrypted content if it is `unreadable`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content_base64: Option<String>,

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use serde_json::value::RawValue;
+use quorate_ledger::encoding::json::RawJson;
 
 use super::{Event, EventKind};
 use crate::http::innermost;
@@ -40,7 +40,7 @@ impl Event {
         }
         let is_word =
             kind.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_:-".contains(&byte));
-        let is_object = serde_json::from_str::<&RawValue>(&data).ok()?.get().starts_with('{');
+        let is_object = RawJson::parse(data.as_bytes()).ok()?.is_object();
         (is_word && is_object).then(|| Self { offset, hash, kind: EventKind::named(kind), data })
     }
 }

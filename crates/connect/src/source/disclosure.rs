@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use quorate_ledger::encoding::json::RawJson;
 use quorate_ledger::encoding::json::require_few_values;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
-use serde_json::value::RawValue;
 
 use super::event::Event;
 use super::hashes::Salt;
@@ -47,9 +47,9 @@ impl Disclosure {
 #[derive(Deserialize)]
 struct Outline<'a> {
     #[serde(borrow)]
-    before: Option<&'a RawValue>,
+    before: Option<RawJson<'a>>,
     #[serde(borrow)]
-    after: Option<&'a RawValue>,
+    after: Option<RawJson<'a>>,
     #[serde(rename = "op")]
     _op: IgnoredAny,
     #[serde(rename = "ts_ms")]

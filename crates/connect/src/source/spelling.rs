@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_ledger::encoding::json::RawJson;
 use serde_json::Value;
-use serde_json::value::RawValue;
 
 use crate::limits::{MAX_SPELLED_DEPTH, MAX_SPELLED_EXPONENT, MAX_SPELLED_SCALE};
 
@@ -53,14 +53,14 @@ fn written_out(number: &str) -> Option<String> {
 }
 
 /// JSON with sorted fields and without blanks. Numbers keep all their digits.
-fn sorted(json: &RawValue, depth: usize) -> String {
+fn sorted(json: RawJson<'_>, depth: usize) -> String {
     let (text, below) = (json.get(), |value| sorted(value, depth + 1));
     if depth >= MAX_SPELLED_DEPTH {
         text.to_owned()
-    } else if let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) {
+    } else if let Ok(fields) = serde_json::from_str::<BTreeMap<String, RawJson<'_>>>(text) {
         let fields = fields.into_iter().map(|(name, value)| format!("{name:?}:{}", below(value)));
         format!("{{{}}}", Vec::from_iter(fields).join(","))
-    } else if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(text) {
+    } else if let Ok(items) = serde_json::from_str::<Vec<RawJson<'_>>>(text) {
         format!("[{}]", Vec::from_iter(items.into_iter().map(below)).join(","))
     } else if let Ok(string) = serde_json::from_str::<String>(text) {
         format!("{string:?}")

@@ -6,15 +6,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use quorate_client::at::format_time;
 use quorate_client::stream::{Event, EventKind, Offset};
 use quorate_crypto::hash::Hasher;
+use quorate_ledger::encoding::json::RawJsonBuf;
 use serde::{Deserialize, Serialize};
-use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
 use crate::error::{Result, lasting};
 use crate::position::hash_of;
 
 /// The fields of an event. They are not parsed, because a post can contain JSON that parsers reject.
-type Fields = BTreeMap<String, Box<RawValue>>;
+type Fields = BTreeMap<String, RawJsonBuf>;
 
 /// What stays the same in all attempts to deliver an event.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,11 +49,12 @@ impl Message {
             ("block", json!(offset.block)),
             ("block_hash", json!(hash_of(event))),
         ] {
-            fields.insert(name.to_owned(), raw(&value));
+            fields.insert(name.to_owned(), RawJsonBuf::of(&value));
         }
         let time = fields.get("time").and_then(|time| time.get().trim_matches('"').parse().ok());
         let time = time.unwrap_or_else(now);
-        let (timestamp, data) = (format_time(time), raw(&fields));
+        let timestamp = format_time(time);
+        let data = serde_json::to_string(&fields).expect("the fields are JSON");
         let body =
             format!(r#"{{"type":"quorate.{kind}","timestamp":"{timestamp}","data":{data}}}"#);
         Ok((offset, Self { id: id_of(group, offset, event), body, time }))
@@ -68,7 +69,7 @@ impl Message {
 /// Turns a post's content into a string. As embedded JSON, a huge number or a lone surrogate could make the receiver's
 /// parser reject the whole body, and so let any member block all later events.
 fn quote_content(fields: &mut Fields) {
-    let content = raw(&fields.get("content").map(|content| content.get()));
+    let content = RawJsonBuf::of(&fields.get("content").map(|content| content.get()));
     fields.insert("content".to_owned(), content);
 }
 
@@ -76,10 +77,10 @@ fn quote_content(fields: &mut Fields) {
 fn complete_write(fields: &mut Fields) {
     let is_known = fields.contains_key("before") || fields.contains_key("before_base64");
     fields.remove("before_unknown");
-    fields.insert("before_known".to_owned(), raw(&is_known));
-    fields.entry("deleted".to_owned()).or_insert_with(|| raw(&false));
+    fields.insert("before_known".to_owned(), RawJsonBuf::of(&is_known));
+    fields.entry("deleted".to_owned()).or_insert_with(|| RawJsonBuf::of(&false));
     for name in ["key", "value", "before", "trx_id", "sender", "sender_name", "time"] {
-        fields.entry(name.to_owned()).or_insert_with(|| raw(&Value::Null));
+        fields.entry(name.to_owned()).or_insert_with(|| RawJsonBuf::of(&Value::Null));
     }
 }
 
@@ -102,10 +103,6 @@ fn id_of(group: &str, offset: Offset, event: &Event) -> String {
         std::array::from_fn(|index| digest.0[index])
     };
     format!("evt_{}", hex::encode(bytes))
-}
-
-fn raw(value: &impl Serialize) -> Box<RawValue> {
-    to_raw_value(value).expect("JSON values and maps of them can be written")
 }
 
 fn now() -> i64 {
@@ -136,7 +133,7 @@ mod tests {
 
     #[test]
     fn a_post_keeps_its_text_and_unknown_kinds_are_refused() {
-        let content = r#"{"n":12345678901234567890123,"s":"\ud800"}"#;
+        let content = r#"{"n":12345678901234567890123,"s":"\ud800","o":{"$serde_json::private::RawValue":1}}"#;
         let data = format!(r#"{{"content":{content},"time":"1500000000"}}"#);
         let body = message(EventKind::Post, &data).expect("a post").body;
         assert!(body.starts_with(r#"{"type":"quorate.post","timestamp":"1970-01-01T00:00:01.5Z""#));

@@ -5,12 +5,12 @@
 //! allows: half of a surrogate pair, or a number of any size.
 
 use quorate_crypto::recipient::{self, EncryptKey};
-use serde_json::value::RawValue;
 
 use crate::chain::block::{Item, ItemForm};
 use crate::chain::group::{Encryption, GroupDescriptor};
 use crate::chain::keyring::KeyRing;
 use crate::encoding::ids::BlockId;
+use crate::encoding::json::RawJson;
 use crate::encoding::limits::MAX_POST_DEPTH;
 use crate::encoding::proto::Trx;
 
@@ -64,8 +64,8 @@ impl Opener {
 
 /// The post as JSON, if it follows the grammar of RFC 8259 and has at most [`MAX_POST_DEPTH`] levels.
 #[must_use]
-pub fn json(post: &[u8]) -> Option<&RawValue> {
-    let value = serde_json::from_slice(post).ok()?;
+pub fn json(post: &[u8]) -> Option<RawJson<'_>> {
+    let value = RawJson::parse(post).ok()?;
     let (mut depth, mut in_string, mut escaped) = (0, false, false);
     for byte in post {
         match byte {
@@ -94,7 +94,7 @@ mod tests {
         for text in
             [r#"{"\ud83d": "\u0000"}"#, "1e999999", &nested(MAX_POST_DEPTH), &brackets, private_key]
         {
-            assert_eq!(json(text.as_bytes()).map(RawValue::get), Some(text));
+            assert_eq!(json(text.as_bytes()).map(RawJson::get), Some(text));
         }
         for bytes in [&b""[..], b"]", b"\"\xff\"", b"\"\0\"", nested(MAX_POST_DEPTH + 1).as_bytes()]
         {

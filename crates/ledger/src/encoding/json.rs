@@ -10,6 +10,7 @@
 //! names: their keys match exactly.
 
 mod count;
+mod raw;
 
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
@@ -17,13 +18,14 @@ use serde::forward_to_deserialize_any;
 use serde_json::{Error, Map, Value};
 
 pub use self::count::{from_untrusted, require_few_values, shortened};
+pub use self::raw::{RawJson, RawJsonBuf, parse_value};
 
 /// Reads `bytes` as JSON into `T`, matching the keys of objects without regard to case.
 ///
 /// # Errors
 /// If the bytes are not JSON (nested at most 128 deep) or not a `T`.
 pub fn from_slice_insensitive<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
-    from_value_insensitive(serde_json::from_slice(bytes)?)
+    from_value_insensitive(parse_value(bytes)?)
 }
 
 /// Reads a JSON value into `T`, matching the keys of objects without regard to case.

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::json::parse_value;
 use quorate_ledger::state::index::{Filter, Indexed};
 use quorate_ledger::state::{Key, State, Value};
 use serde_json::Value as Json;
@@ -187,7 +188,7 @@ fn has_list(group: &Group, indexed: &Indexed, key: &[u8], stored: &Value) -> boo
 
 /// Whether a JSON object has a list at a path of names with dots between them, or on the way there.
 fn meets_list(value: &[u8], path: &str) -> bool {
-    let Ok(json) = serde_json::from_slice::<Json>(value) else { return false };
+    let Ok(json) = parse_value(value) else { return false };
     let mut on_path = path.split('.').scan(&json, |outer, name| {
         *outer = outer.get(name)?;
         Some(*outer)
@@ -208,6 +209,7 @@ mod tests {
         for path in ["by", "by.id", "ids", "missing.epcList"] {
             assert!(!meets_list(event, path), "{path}");
         }
+        assert!(meets_list(br#"{"a": [], "b": {"$serde_json::private::RawValue": 1}}"#, "a"));
         assert!(!meets_list(br#"{"epcList": ["a"]"#, "epcList"));
     }
 }

@@ -18,9 +18,9 @@ use percent_encoding::percent_decode_str;
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::post;
 use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::encoding::json::{RawJson, parse_value};
 use quorate_ledger::encoding::limits::MAX_POST_DEPTH;
 use quorate_node::config::text;
-use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 pub use self::exact::ExactInput;
@@ -163,7 +163,7 @@ fn value_of(body: &[u8]) -> Result<Value, ApiError> {
         return Ok(Value::Object(Map::new()));
     }
     check_values(body)?;
-    serde_json::from_slice(body).map_err(|error| ApiError::body(format!("Syntax error: {error}")))
+    parse_value(body).map_err(|error| ApiError::body(format!("Syntax error: {error}")))
 }
 
 fn input_of(body: &[u8]) -> Result<JsonInput, ApiError> {
@@ -205,15 +205,15 @@ impl PostRequest {
     /// # Errors
     /// If it is absent, no object, or no JSON by the rule of [`post::json`].
     pub fn text(&self) -> Result<&str, ApiError> {
-        let texts: BTreeMap<String, &RawValue> =
+        let texts: BTreeMap<String, RawJson<'_>> =
             serde_json::from_slice(&self.0).unwrap_or_default();
-        let text = fields(texts).remove("data").map(RawValue::get);
+        let text = fields(texts).remove("data").map(RawJson::get);
         let Some(text) = text.filter(|text| text.starts_with('{')) else {
             // The reader of all other requests names what is wrong.
             input_of(&self.0)?.object("data")?;
             return Err(required("data"));
         };
-        post::json(text.as_bytes()).map(RawValue::get).ok_or_else(|| {
+        post::json(text.as_bytes()).map(RawJson::get).ok_or_else(|| {
             ApiError::body(format!("data has more than {MAX_POST_DEPTH} levels"))
                 .hint("nest fewer arrays and objects")
         })
@@ -277,7 +277,7 @@ impl JsonInput {
     /// Reads a JSON object.
     pub fn read(json: &[u8]) -> Result<Self, ApiError> {
         check_values(json)?;
-        match serde_json::from_slice(json) {
+        match parse_value(json) {
             Ok(Value::Object(map)) => Ok(Self { fields: fields(map) }),
             Ok(other) => Err(wrong_type("object", &other, "request")),
             Err(error) => Err(ApiError::body(format!("Syntax error: {error}"))),

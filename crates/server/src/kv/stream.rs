@@ -18,6 +18,7 @@ use axum::http::request::Parts;
 use quorate_client::answers::bulk::{AcceptedPosts, StreamPosts};
 use quorate_client::answers::kv::{StreamAnswer, StreamRefusal};
 use quorate_client::calls::kv::Consistency;
+use quorate_ledger::encoding::json::RawJson;
 use quorate_node::groups::Hosted;
 use quorate_node::kv::{
     Answer, Call, Code, Error, Pipeline, Position, Terms, begin_task, only_gets,
@@ -25,7 +26,6 @@ use quorate_node::kv::{
 use quorate_p2p::budget::{ByteBudget, Purpose};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
@@ -197,7 +197,7 @@ impl Request<'_> {
 struct PostsRequest<'a> {
     id: u64,
     #[serde(borrow)]
-    posts: Vec<&'a RawValue>,
+    posts: Vec<RawJson<'a>>,
     #[serde(borrow, default)]
     idempotency_key: Option<Text<'a>>,
 }

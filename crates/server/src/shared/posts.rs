@@ -7,12 +7,12 @@ use quorate_client::answers::bulk::AcceptedPosts;
 use quorate_client::answers::error::Cause;
 use quorate_ledger::chain::post;
 use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
+use quorate_ledger::encoding::json::RawJson;
 use quorate_ledger::encoding::limits::MAX_POST_DEPTH;
 use quorate_node::groups::blocks::Group;
 use quorate_node::kv::{self, IdempotencyKey, SubmitError};
 use quorate_replica::blocks::retry::Obstacle;
 use serde_json::Value;
-use serde_json::value::RawValue;
 
 use super::missing;
 use crate::ApiError;
@@ -89,10 +89,9 @@ impl Posts {
 
 /// The bytes that go to the ledger for a line.
 fn payload(line: &[u8]) -> Result<Vec<u8>, ApiError> {
-    let Some(text) = post::json(line).map(RawValue::get).filter(|text| text.starts_with('{'))
-    else {
-        let what = match serde_json::from_slice::<&RawValue>(line) {
-            Ok(value) if value.get().starts_with('{') => {
+    let Some(text) = post::json(line).map(RawJson::get).filter(|text| text.starts_with('{')) else {
+        let what = match RawJson::parse(line) {
+            Ok(value) if value.is_object() => {
                 format!("the post has more than {MAX_POST_DEPTH} levels")
             }
             Ok(_) => "a post must be a JSON object".to_owned(),

@@ -13,9 +13,9 @@ use quorate_crypto::hash::{Digest, Hasher};
 use quorate_ledger::chain::post;
 use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
 use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::json::RawJson;
 use quorate_ledger::encoding::limits::MAX_POST_DEPTH;
 use serde::Serialize;
-use serde_json::value::RawValue;
 
 use super::spool::{Record, Records, Spool, span};
 use super::{Backoff, is_passing, stopped};
@@ -45,7 +45,7 @@ pub(super) fn object<'a>(lines: &Lines, line: &'a str) -> Result<&'a str> {
     if text.starts_with('{') && post::json(text.as_bytes()).is_some() {
         return Ok(text);
     }
-    let what = match serde_json::from_str::<&RawValue>(line) {
+    let what = match RawJson::parse(line.as_bytes()) {
         Ok(_) if text.starts_with('{') => {
             format!("is nested more than {MAX_POST_DEPTH} levels deep")
         }

@@ -7,9 +7,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::export::{BASE64, ENCODING};
 use quorate_client::limits::MAX_BYTES_AT_ONCE;
+use quorate_ledger::encoding::json::RawJson;
 use quorate_ledger::state::MAX_KEY;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
-use serde_json::value::RawValue;
 
 use super::header::{Header, is_alike, shared};
 use super::posts::object;
@@ -100,7 +100,7 @@ impl Table {
 }
 
 /// The members of a JSON object, also those that it has twice.
-struct Members<'a>(Vec<(String, &'a RawValue)>);
+struct Members<'a>(Vec<(String, RawJson<'a>)>);
 
 impl<'de> Deserialize<'de> for Members<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
