@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use quorate_client::stream::{Event, EventKind, FollowError, Follower, Offset};
 use quorate_ledger::encoding::ids::GroupId;
 
@@ -12,8 +13,11 @@ use crate::{Job, Progress, history};
 
 /// How long a copy waits for more events before it stores those it has.
 const LINGER: Duration = Duration::from_millis(20);
-/// First and longest pause between two attempts.
-const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5)];
+/// The pauses between attempts.
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(250))
+    .with_max_delay(Duration::from_secs(5))
+    .without_max_times();
 /// How often the sink repeats a note about the same failure.
 const REMINDER: Duration = Duration::from_secs(60);
 
@@ -48,7 +52,8 @@ pub async fn copy<T: SinkTarget>(
 ) -> Result<usize, Error> {
     job.group.parse::<GroupId>().map_err(|_| Error::GroupId(job.group.clone()))?;
     let mut copier = Copier { job, from: job.from.clone(), copied: 0, has_stored: false };
-    let (mut pause, mut stuck_since) = (PAUSES[0], Instant::now());
+    let mut pauses = PAUSES.build();
+    let mut stuck_since = Instant::now();
     let mut said: Option<(String, Instant)> = None;
     loop {
         let error = match copier.attempt(&open).await {
@@ -57,8 +62,11 @@ pub async fn copy<T: SinkTarget>(
             Err(SinkError::Passing(error)) => error,
         };
         if std::mem::take(&mut copier.has_stored) {
-            (pause, stuck_since, said) = (PAUSES[0], Instant::now(), None);
+            pauses = PAUSES.build();
+            stuck_since = Instant::now();
+            said = None;
         }
+        let mut pause = pauses.next().expect("the pauses do not end");
         let left = job.timeout.saturating_sub(stuck_since.elapsed());
         if job.selection.once {
             if left.is_zero() {
@@ -72,7 +80,6 @@ pub async fn copy<T: SinkTarget>(
             said = Some((message, Instant::now()));
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSES[1]);
     }
 }
 

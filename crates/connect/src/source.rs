@@ -40,6 +40,7 @@ use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use quorate_client::Api;
 use tokio::time::Instant;
 
@@ -54,8 +55,11 @@ use self::recorder::Recorder;
 use crate::Error;
 use crate::error::{Result, SinkError, lasting};
 
-/// The first and the longest pause before another attempt.
-const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
+/// The pauses between attempts.
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(100))
+    .with_max_delay(Duration::from_secs(2))
+    .without_max_times();
 
 /// What to record, and where.
 pub struct Job<'a> {
@@ -191,7 +195,9 @@ pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
     // Dashboards and alerts need both series before the first gap.
     metrics::counter!("quorate_source_gaps_total", &job.labels()).increment(0);
     metrics::gauge!("quorate_source_last_gap_timestamp_seconds", &job.labels()).set(0.0);
-    let (mut pause, mut failing_since, mut said) = (PAUSES[0], Instant::now(), String::new());
+    let mut pauses = PAUSES.build();
+    let mut failing_since = Instant::now();
+    let mut said = String::new();
     let mut needs_room = false;
     loop {
         state.show(job, false, None);
@@ -225,7 +231,9 @@ pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
             Err(SinkError::Passing(error)) => error,
         };
         if state.has_worked.take() {
-            (pause, failing_since, said) = (PAUSES[0], Instant::now(), String::new());
+            pauses = PAUSES.build();
+            failing_since = Instant::now();
+            said.clear();
         }
         if job.once && failing_since.elapsed() >= job.timeout {
             return Err(error);
@@ -234,8 +242,7 @@ pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
             said = error.to_string();
             job.note(format!("{said}; trying again"));
         }
-        tokio::time::sleep(pause).await;
-        pause = PAUSES[1].min(pause * 2);
+        tokio::time::sleep(pauses.next().expect("the pauses do not end")).await;
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use quorate_ledger::encoding::ids::GroupId;
@@ -12,8 +13,11 @@ use quorate_ledger::encoding::ids::GroupId;
 use crate::swarm::{SwarmCommand, split_peer};
 use crate::{Network, Unreachable, is_loopback};
 
-/// First and longest pause between two rounds of dials; doubled each time.
-const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(8));
+/// The pauses between two rounds of dials.
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_secs(1))
+    .with_max_delay(Duration::from_secs(8))
+    .without_max_times();
 /// So many addresses of one node are named, which leaves room for other nodes.
 const OF_ONE: usize = 4;
 
@@ -61,7 +65,7 @@ impl Network {
         let mark = self.shared.groups.read().get(&group).map(|member| Arc::clone(&member.stay));
         let (Some(mark), network, peers) = (mark, self.clone(), by_peer(addresses)) else { return };
         tokio::spawn(async move {
-            let mut pause = PAUSE.0;
+            let mut pauses = PAUSES.build();
             while network.stays(group, &mark) {
                 // Until the group has limited its audience, its peers may be strangers.
                 let knows = |member: &crate::LocalMember| {
@@ -74,8 +78,7 @@ impl Network {
                         network.try_command(SwarmCommand::Try(*peer, addresses.clone()));
                     }
                 }
-                network.pause(pause).await;
-                pause = (pause * 2).min(PAUSE.1);
+                network.pause(pauses.next().expect("the pauses do not end")).await;
             }
         });
     }

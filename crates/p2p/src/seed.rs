@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use libp2p::multiaddr::Protocol;
@@ -24,8 +25,11 @@ use crate::presence::Presence;
 use crate::swarm::{SwarmCommand, split_peer};
 use crate::{Network, Proxy, is_loopback, known, now_ms};
 
-/// First and longest pause between rounds while no peer of the group is connected; doubled each time.
-const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// The pauses between rounds while no peer of the group is connected.
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_secs(1))
+    .with_max_delay(Duration::from_secs(60))
+    .without_max_times();
 /// How often this node checks whether the group has lost all its peers.
 const WATCH: Duration = Duration::from_secs(5);
 /// How long a node may take to answer.
@@ -136,10 +140,10 @@ async fn keep_asking(
     urls: Vec<ChainUrl>,
     mark: Arc<()>,
 ) {
-    let mut pause = PAUSE.0;
+    let mut pauses = PAUSES.build();
     while network.stays(group, &mark) {
         if !network.group_peers(group).is_empty() {
-            pause = PAUSE.0;
+            pauses = PAUSES.build();
             network.pause(WATCH).await;
             continue;
         }
@@ -154,8 +158,7 @@ async fn keep_asking(
             });
         }
         network.note_asked(group, all);
-        network.pause(pause).await;
-        pause = (pause * 2).min(PAUSE.1);
+        network.pause(pauses.next().expect("the pauses do not end")).await;
     }
 }
 

@@ -13,14 +13,18 @@ mod spool;
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
 use quorate_client::ApiError;
 use tokio::time::{Instant, sleep};
 
 use crate::error::CliError;
 use crate::output::Detail;
 
-/// The pauses before a request is repeated double from the first to the last.
-const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(1)];
+/// The pauses before a request is repeated double from the shortest to the longest.
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(20))
+    .with_max_delay(Duration::from_secs(1))
+    .without_max_times();
 
 /// Whether the node may take the same request later.
 fn is_passing(error: &ApiError) -> bool {
@@ -30,13 +34,16 @@ fn is_passing(error: &ApiError) -> bool {
 /// Paces the repetitions of one request.
 struct Backoff {
     until: Instant,
-    pause: Duration,
+    pauses: ExponentialBackoff,
 }
 
 impl Backoff {
     fn new(limit: Duration) -> Self {
         // Far enough for any command, and near enough for the clock's type.
-        Self { until: Instant::now() + limit.min(Duration::from_secs(1 << 30)), pause: PAUSES[0] }
+        Self {
+            until: Instant::now() + limit.min(Duration::from_secs(1 << 30)),
+            pauses: PAUSES.build(),
+        }
     }
 
     /// Returns `false` at once if the time is over.
@@ -44,8 +51,7 @@ impl Backoff {
         if Instant::now() >= self.until {
             return false;
         }
-        sleep(self.pause).await;
-        self.pause = PAUSES[1].min(2 * self.pause);
+        sleep(self.pauses.next().expect("the pauses do not end")).await;
         true
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use quorate_ledger::chain::key_check::NEEDS_REVISION;
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::state::number;
@@ -14,8 +15,9 @@ use crate::ApiError;
 use crate::at::At;
 use crate::limits::{CONFLICTS_BEFORE_PINNING, MAX_TRANSACTION_ATTEMPTS};
 
-/// The bound of the random pause after a first conflict. It doubles with each further one.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
+/// The bounds of the random pauses after conflicts.
+const PAUSES: ExponentialBuilder =
+    ExponentialBuilder::new().with_min_delay(Duration::from_millis(10)).without_max_times();
 
 const CHANGED: &str = "the keys have changed during each attempt to read them consistently";
 
@@ -262,6 +264,7 @@ impl Group {
         // A `cft` group proves no conflict. With one key for all attempts it commits at most one, whatever the node says.
         let shared_key = self.is_service.then(|| key_or_random(None));
         let mut attempts = 0;
+        let mut pauses = PAUSES.build();
         let mut pinned = None;
         let mut checked_reads = BTreeMap::new();
         loop {
@@ -279,7 +282,7 @@ impl Group {
                 Err(_) if transaction.may_be_torn(checked) => None,
                 Err(error) => return Err(error),
             };
-            let longest_pause = FIRST_PAUSE * 2_u32.pow(attempts);
+            let longest_pause = pauses.next().expect("the pauses do not end");
             attempts += 1;
             let is_last = attempts == MAX_TRANSACTION_ATTEMPTS;
             let conflict = if let Some(value) = value {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Hasher;
@@ -31,8 +32,12 @@ use crate::calls::ledger::Claimed;
 
 /// How long the client waits for a trx that the node has only accepted. A node waits as long for a write.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
-/// The pauses between two looks for it double from the first to the last.
-const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
+/// The longest pause between two polls for it.
+const LAST_PAUSE: Duration = Duration::from_millis(500);
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(10))
+    .with_max_delay(LAST_PAUSE)
+    .without_max_times();
 const NO_READERS: &str = "cannot encrypt to the readers that the node lists";
 const STAYS_CLOSED: &str =
     "the transaction is final, but the node is not a reader, and cannot show its content";
@@ -218,7 +223,8 @@ impl Group {
         if let Some(signed) = &mut signed {
             self.send_signed(signed).await?;
         }
-        let (deadline, mut pause) = (Instant::now() + patience, PAUSES[0]);
+        let deadline = Instant::now() + patience;
+        let mut pauses = PAUSES.build();
         let (item, committed) = loop {
             match (self.item(id).await, &mut signed) {
                 (Err(Error::Node(error)), _) if is_unknown(&error) => {}
@@ -233,11 +239,11 @@ impl Group {
             if Instant::now() >= deadline {
                 return Err(Error::NotFinal);
             }
-            if let Some(signed) = signed.as_mut().filter(|_| pause == PAUSES[1]) {
+            let pause = pauses.next().expect("the pauses do not end");
+            if let Some(signed) = signed.as_mut().filter(|_| pause == LAST_PAUSE) {
                 self.renew_signed(signed).await?;
             }
             sleep(pause).await;
-            pause = PAUSES[1].min(2 * pause);
         };
         require(item.trx.trx_id == committed.transaction_id, OTHER_REQUEST)?;
         if let Some(signed) = &signed {

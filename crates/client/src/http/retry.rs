@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
 use tokio::time::{Instant, sleep};
 
 use super::ApiError;
@@ -10,6 +11,10 @@ use super::ApiError;
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// The longest pause, which is what a node asks for in `Retry-After`.
 const LAST_PAUSE: Duration = Duration::from_secs(1);
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(FIRST_PAUSE)
+    .with_max_delay(LAST_PAUSE)
+    .without_max_times();
 
 /// For how long a client repeats a request.
 #[derive(Clone, Copy, Debug)]
@@ -24,16 +29,16 @@ pub(crate) struct Retry {
     patience: Patience,
     /// The patience counts from here, because a large transfer may have taken longer than that before it failed.
     first_failure: Option<Instant>,
-    pause: Duration,
+    pauses: ExponentialBackoff,
 }
 
 impl Retry {
-    pub(super) const fn new(patience: Patience) -> Self {
-        Self { patience, first_failure: None, pause: FIRST_PAUSE }
+    pub(super) fn new(patience: Patience) -> Self {
+        Self { patience, first_failure: None, pauses: PAUSES.build() }
     }
 
     /// Restores the whole patience, because the transfer has made progress.
-    pub(crate) const fn renew(&mut self) {
+    pub(crate) fn renew(&mut self) {
         *self = Self::new(self.patience);
     }
 
@@ -63,8 +68,8 @@ impl Retry {
             return Err(error);
         }
         self.first_failure.get_or_insert_with(Instant::now);
-        sleep(self.pause.min(self.left())).await;
-        self.pause = LAST_PAUSE.min(2 * self.pause);
+        let pause = self.pauses.next().expect("the pauses do not end");
+        sleep(pause.min(self.left())).await;
         Ok(())
     }
 }

@@ -2,15 +2,28 @@
 
 use std::time::{Duration, SystemTime};
 
+use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
+
 use crate::limits::{MAX_RETRY_AFTER, MAX_WEBHOOK_PAUSE};
 
-/// The pause after the first failure, which is often just an idle connection that the receiver has closed.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
+/// The jitter lengthens a pause by a factor of up to 2. The first pause is short, because the first failure is often
+/// just an idle connection that the receiver has closed.
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(250))
+    .with_max_delay(Duration::from_secs(MAX_WEBHOOK_PAUSE.as_secs() / 2))
+    .with_jitter()
+    .without_max_times();
 
-/// Exponential backoff with jitter.
-#[derive(Default)]
+/// The failed attempts to deliver one event.
 pub struct Backoff {
+    pauses: ExponentialBackoff,
     failures: u32,
+}
+
+impl Default for Backoff {
+    fn default() -> Self {
+        Self { pauses: PAUSES.build(), failures: 0 }
+    }
 }
 
 impl Backoff {
@@ -21,10 +34,9 @@ impl Backoff {
 
     /// Counts a failure, and returns the pause before the next attempt. The receiver can only lengthen it.
     pub fn after_failure(&mut self, retry_after: Option<Duration>) -> Duration {
-        let full = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(self.failures));
         self.failures = self.failures.saturating_add(1);
-        let jittered = full.min(MAX_WEBHOOK_PAUSE).mul_f64(rand::random_range(0.5..=1.0));
-        jittered.max(retry_after.unwrap_or_default().min(MAX_RETRY_AFTER))
+        let pause = self.pauses.next().expect("the pauses do not end");
+        pause.max(retry_after.unwrap_or_default().min(MAX_RETRY_AFTER))
     }
 }
 

@@ -8,6 +8,7 @@ use std::error::Error;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use quorate_ledger::chain::group::GroupDescriptor;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::cft::OpenError as MemberError;
@@ -18,11 +19,11 @@ use super::{Node, NodeError};
 use crate::groups::Unopened;
 use crate::groups::cft::CftError;
 
-/// Pause before the node tries again to open groups. Each further pause
-/// is twice as long, up to [`LAST_RETRY`].
-const FIRST_RETRY: Duration = Duration::from_secs(5);
-/// Longest pause between two attempts.
-const LAST_RETRY: Duration = Duration::from_secs(300);
+/// The pauses before the node tries again to open groups.
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_secs(5))
+    .with_max_delay(Duration::from_secs(300))
+    .without_max_times();
 
 impl Node {
     /// Logs that a group could not be opened, and lists it.
@@ -54,13 +55,13 @@ impl Node {
         }
         let node = self.clone();
         tokio::spawn(async move {
-            let mut pause = FIRST_RETRY;
+            let mut pauses = PAUSES.build();
             while node.some_are_tried_again() {
+                let pause = pauses.next().expect("the pauses do not end");
                 tokio::select! {
                     _ = node.inner.stop.wait() => return,
                     () = tokio::time::sleep(pause) => {}
                 }
-                pause = (pause * 2).min(LAST_RETRY);
                 for group in node.all_unopened().into_iter().filter(|group| group.tried_again) {
                     node.reopen(group.id).await;
                 }
