@@ -241,7 +241,7 @@ async fn mistakes_are_refused_before_anything_is_sent() {
 
     // The format of this release, and the remains of a crash during a save.
     std::fs::write(setup.position_file(), stored(1, &setup.node.id)).expect("written");
-    std::fs::write(setup.directory.path().join("position.tmp"), "{").expect("written");
+    std::fs::write(setup.directory.path().join(".position.Ab12Cd"), "{").expect("written");
     succeeds(&setup.once(""), "copied 1 events");
     fails(&setup.once("--prefix a"), "different selection");
 }

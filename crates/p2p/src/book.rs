@@ -6,11 +6,13 @@
 //! a new one.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use atomic_write_file::AtomicWriteFile;
+use atomic_write_file::unix::OpenOptionsExt as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use libp2p::{Multiaddr, PeerId};
@@ -254,12 +256,9 @@ fn read(path: &Path) -> io::Result<Option<Stored>> {
 /// # Errors
 /// An error of the disk.
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let half = path.with_extension("json.new");
-    let mut file =
-        File::options().write(true).create(true).truncate(true).mode(0o600).open(&half)?;
+    let mut file = AtomicWriteFile::options().preserve_mode(false).mode(0o600).open(path)?;
     file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&half, path)
+    file.commit()
 }
 
 #[cfg(test)]

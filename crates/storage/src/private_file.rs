@@ -34,12 +34,19 @@ pub fn lock(dir: &Path, name: &str) -> io::Result<File> {
 }
 
 /// Replaces a file durably. After a crash it has either the old content or the new one.
+///
+/// The temporary file has the fixed name `NAME.new`. It can contain secrets, and whoever erases them must find what a
+/// crash has left.
 pub fn replace(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let half = format!("{name}.new");
-    let mut file = open(dir, &half)?;
+    let temporary = format!("{name}.new");
+    let mut staged = tempfile::Builder::new()
+        .prefix(&temporary)
+        .rand_bytes(0)
+        .make_in(dir, |_| open(dir, &temporary))?;
+    let file = staged.as_file_mut();
     file.set_len(0)?;
     file.write_all(bytes)?;
     file.sync_all()?;
-    fs::rename(dir.join(half), dir.join(name))?;
+    staged.persist(dir.join(name))?;
     File::open(dir)?.sync_all()
 }

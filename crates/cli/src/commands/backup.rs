@@ -19,6 +19,7 @@ use quorate_node::config::Secret;
 use quorate_node::data_dir::lock;
 use quorate_node::keystore::{Keystore, password_of};
 use serde::Serialize;
+use tempfile::TempPath;
 
 use super::keys::{Act, config_of};
 use crate::args::{BackupArgs, BackupLedgers, RestoreArgs};
@@ -112,29 +113,22 @@ pub async fn save(api: &Api, args: &BackupArgs) -> Result<Report> {
     let mut options = OpenOptions::new();
     let options = options.write(true).create(true).truncate(true).mode(0o600);
     let out = options.open(&part).map_err(|e| CliError::file("write", &part, &e))?;
-    let done = match &args.data_dir {
-        Some(dir) => of_stopped(args, dir, &out),
-        None => of_running(api, args, &out).await,
+    // Removes the unfinished file after an error.
+    let staged = TempPath::try_from_path(&part).map_err(|e| CliError::file("write", &part, &e))?;
+    let Taken { left_out, origin } = match &args.data_dir {
+        Some(dir) => of_stopped(args, dir, &out)?,
+        None => of_running(api, args, &out).await?,
     };
-    let done = done.and_then(|taken| {
-        let read = File::open(&part).map_err(|e| CliError::file("read", &part, &e))?;
-        file::is_whole(BufReader::new(read)).map_err(|error| {
-            CliError::failed(error.to_string()).hint("check the node's log, and retry")
-        })?;
-        let place = || {
-            out.sync_all()?;
-            fs::rename(&part, target)?;
-            let dir = target.parent().filter(|dir| !dir.as_os_str().is_empty());
-            File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
-        };
-        place().map_err(|e| CliError::file("write", target, &e))?;
-        Ok(taken)
-    });
-    if done.is_err() {
-        // The unfinished file is useless.
-        let _ = fs::remove_file(&part);
-    }
-    let Taken { left_out, origin } = done?;
+    let read = File::open(&part).map_err(|e| CliError::file("read", &part, &e))?;
+    file::is_whole(BufReader::new(read)).map_err(|error| {
+        CliError::failed(error.to_string()).hint("check the node's log, and retry")
+    })?;
+    let place = || -> io::Result<()> {
+        out.sync_all()?;
+        staged.persist(target)?;
+        File::open(target.with_file_name("."))?.sync_all()
+    };
+    place().map_err(|e| CliError::file("write", target, &e))?;
     let missing = origin.confirm(api).await;
     let bytes = fs::metadata(target).map_err(|e| CliError::file("read", target, &e))?.len();
     let backup = Backup {

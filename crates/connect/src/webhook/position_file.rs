@@ -4,6 +4,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
+use atomic_write_file::AtomicWriteFile;
 use serde::{Deserialize, Serialize};
 
 use super::ANOTHER_COPY;
@@ -30,7 +31,6 @@ struct Contents {
 pub struct PositionFile {
     path: PathBuf,
     group: String,
-    directory: File,
     /// The lock is on a separate file, because each save replaces the position file.
     _lock: File,
 }
@@ -45,11 +45,10 @@ impl PositionFile {
         if fs::symlink_metadata(&path).is_ok_and(|found| !found.is_file()) {
             return Err(failed(io::Error::other("it is not a regular file")));
         }
-        let directory = File::open(path.parent().unwrap_or(&path)).map_err(failed)?;
         let lock = File::options().append(true).create(true).open(with_suffix(&path, ".lock"));
         let lock = lock.map_err(failed)?;
         match lock.try_lock() {
-            Ok(()) => Ok(Self { path, group: group.to_owned(), directory, _lock: lock }),
+            Ok(()) => Ok(Self { path, group: group.to_owned(), _lock: lock }),
             Err(TryLockError::Error(error)) => Err(failed(error)),
             Err(TryLockError::WouldBlock) => Err(Error::failed(
                 format!("another process is using the position file {}", path.display()),
@@ -97,18 +96,9 @@ impl PositionFile {
     }
 
     fn replace(&self, contents: &Contents) -> io::Result<()> {
-        // A fixed name means that crashes leave at most one file behind. Creating it anew follows no symbolic link.
-        let temporary = with_suffix(&self.path, ".tmp");
-        let mut file = File::create_new(&temporary).or_else(|error| match error.kind() {
-            ErrorKind::AlreadyExists => {
-                fs::remove_file(&temporary).and_then(|()| File::create_new(&temporary))
-            }
-            _ => Err(error),
-        })?;
+        let mut file = AtomicWriteFile::open(&self.path)?;
         file.write_all((serde_json::to_string(contents)? + "\n").as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, &self.path)?;
-        self.directory.sync_all()
+        file.commit()
     }
 }
 

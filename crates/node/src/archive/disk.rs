@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use rustix::fs::{CWD, FlockOperation, RenameFlags, flock, renameat_with};
+use tempfile::TempPath;
 
 /// Writes a file, and replaces an earlier one.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
@@ -48,15 +49,15 @@ fn write(
     // `object_store` does not list names that end with `#` and digits.
     let mut staged = path.as_os_str().to_owned();
     staged.push(format!("#{}", rand::random::<u64>()));
-    let written = File::create(&staged).and_then(|mut file| {
-        file.write_all(bytes)?;
-        file.sync_all()
-    });
-    if let Err(error) = written.and_then(|()| publish(staged.as_ref())) {
-        // The first error is the one to report.
-        let _ = fs::remove_file(&staged);
-        return Err(error);
-    }
+    // Removes the file after an error.
+    let staged = TempPath::try_from_path(staged)?;
+    let mut file = File::create(&staged)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    // Some file systems store a file only when it is closed.
+    drop(file);
+    publish(&staged)?;
+    staged.keep()?;
     directory(path)?.sync_all()
 }
 

@@ -437,6 +437,8 @@ fn small_files(root: &Path) -> Result<Vec<(String, Vec<u8>)>, BackupError> {
         let path = entry.path();
         let Ok(name) = entry.file_name().into_string() else { continue };
         let passing = ["lock", SETTINGS, last::NAME, last::TIMES].contains(&name.as_str())
+            // The temporary files of `atomic_write_file`.
+            || name.starts_with('.')
             || [".new", ".tmp", ".log", ".part"].iter().any(|end| name.ends_with(end));
         let small = |meta: fs::Metadata| meta.is_file() && meta.len() <= MAX_SMALL_FILE;
         if passing || !fs::symlink_metadata(&path).is_ok_and(small) {
@@ -467,6 +469,7 @@ mod tests {
     fn a_backup_has_no_earlier_ones_in_it() {
         let dir = tempfile::tempdir().expect("a directory");
         fs::write(dir.path().join("peers.json"), "{}").expect("written");
+        fs::write(dir.path().join(".peers.json.Ab12Cd"), "{").expect("written");
         fs::write(dir.path().join("monday"), [&MAGIC[..], b"..."].concat()).expect("written");
         let files = small_files(dir.path()).expect("readable");
         assert_eq!(files, [("peers.json".to_owned(), b"{}".to_vec())]);

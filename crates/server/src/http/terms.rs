@@ -4,7 +4,7 @@
 use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use base64::Engine as _;
-use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_PAD_INDIFFERENT;
 use percent_encoding::percent_decode_str;
 use quorate_client::calls::kv::Consistency as Level;
 use quorate_ledger::state::Value;
@@ -193,8 +193,7 @@ pub fn condition_of(parts: &Parts) -> Result<Condition, Refusal> {
     };
     let expected = parameter(query, "expected")?.map(|text| {
         let text = percent_decode_str(text).decode_utf8_lossy();
-        let engine = if text.ends_with('=') { &URL_SAFE } else { &URL_SAFE_NO_PAD };
-        engine.decode(&*text).map(|value| Some(Value::from(value)))
+        URL_SAFE_PAD_INDIFFERENT.decode(&*text).map(|value| Some(Value::from(value)))
     });
     let expected = expected.transpose();
     let expected = expected.map_err(|_| Refusal::parameter("expected is not base64url"))?;

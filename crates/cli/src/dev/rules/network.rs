@@ -1,5 +1,6 @@
 //! What applications need to reach the network, and the files that contain it.
 
+use quorate_storage::private_file;
 use serde::Serialize;
 
 use super::state::{Kept, key_file};
@@ -84,9 +85,7 @@ impl Network {
         let network = Self { group: GROUP, group_id, anchor, firms, applications };
         // A script may wait for the file to appear, so it must appear complete.
         let file = dir.path().join(NETWORK_FILE);
-        let part = file.with_extension("json.new");
-        std::fs::write(&part, pretty(&to_json(&network)))
-            .and_then(|()| std::fs::rename(&part, &file))
+        private_file::replace(dir.path(), NETWORK_FILE, pretty(&to_json(&network)).as_bytes())
             .map_err(|error| CliError::file("write", &file, &error))?;
         Ok(network)
     }

@@ -5,9 +5,10 @@
 //! tells the address at which clients reached the node.
 
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::Path;
 
+use atomic_write_file::AtomicWriteFile;
 use quorate_replica::cft::api::{NodeInfo, NodeStatus};
 use serde::{Deserialize, Serialize};
 
@@ -36,9 +37,9 @@ pub fn write(path: &Path, nodes: &[NodeInfo]) -> io::Result<()> {
             address: node.rpc_address.clone(),
         })
         .collect();
-    let half = path.with_extension("new");
-    fs::write(&half, serde_json::to_vec(&known).expect("texts and flags are JSON"))?;
-    fs::rename(&half, path)
+    let mut file = AtomicWriteFile::open(path)?;
+    file.write_all(&serde_json::to_vec(&known).expect("texts and flags are JSON"))?;
+    file.commit()
 }
 
 /// Reads the nodes. A file that is missing or cannot be read counts as empty.
