@@ -19,12 +19,11 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use quorate_client::answers::operations::{CreatedToken, ListedToken};
-use quorate_crypto::mac::MacKey;
 use quorate_ledger::encoding::ids::GroupId;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-pub use claims::Claims;
+pub use claims::{Claims, TokenKey};
 pub use ending::{EndingTokens, ending_in};
 pub use issuer::{Discovery, Issuer};
 pub use links::Link;
@@ -249,7 +248,7 @@ pub enum Resume {
 /// Makes and checks tokens.
 pub struct Tokens {
     /// The signing key, with the number of rotations that the list showed when it was read.
-    key: ArcSwap<(u64, MacKey)>,
+    key: ArcSwap<(u64, TokenKey)>,
     /// `None` if `api.jwt_key` is the key.
     keystore: Option<Arc<Keystore>>,
     register: Register,
@@ -273,8 +272,8 @@ impl Tokens {
             );
         }
         let (key, keystore) = match configured {
-            Some(key) => (MacKey::new(key), None),
-            None => (MacKey::new(&keystore.token_key()?), Some(keystore)),
+            Some(key) => (TokenKey::new(key), None),
+            None => (TokenKey::new(&keystore.token_key()?), Some(keystore)),
         };
         let public_url = config.api.public_url.as_deref().unwrap_or_default();
         let public_url = public_url.trim_end_matches('/').to_owned();
@@ -290,10 +289,10 @@ impl Tokens {
     }
 
     /// The signing key. Reads it again if the list shows that another process has replaced it.
-    fn key(&self, content: &Content) -> Result<Arc<(u64, MacKey)>, TokenError> {
+    fn key(&self, content: &Content) -> Result<Arc<(u64, TokenKey)>, TokenError> {
         let mut key = self.key.load_full();
         if let Some(keystore) = self.keystore.as_ref().filter(|_| key.0 != content.rotations) {
-            key = Arc::new((content.rotations, MacKey::new(&keystore.token_key()?)));
+            key = Arc::new((content.rotations, TokenKey::new(&keystore.token_key()?)));
             self.key.store(Arc::clone(&key));
         }
         Ok(key)

@@ -212,6 +212,6 @@ async fn administrative_acts_are_recorded_with_their_caller_and_without_secrets(
         "{log}"
     );
     for text in [audit.to_string(), log, listed] {
-        assert!(!text.contains("eyJhbGci") && !text.contains("rum://"), "{text}");
+        assert!(!text.contains("eyJ") && !text.contains("rum://"), "{text}");
     }
 }

@@ -17,6 +17,7 @@ use quorate_node::config::{NodeConfig, Overrides, Secret};
 use quorate_node::cosigner::Log;
 use quorate_node::data_dir::{StoredAnchor, list_file};
 use quorate_node::keystore::{Keystore, KnownKeys, ProducerKeys};
+use quorate_node::tokens::TokenKey;
 use quorate_node::tokens::{Claims, NewToken, Revoke, Role, Tokens};
 use quorate_node::witness::Panel;
 use quorate_p2p::book::Book;
@@ -82,7 +83,7 @@ fn token_register(bytes: &[u8]) {
     write(&dir.path().join("tokens.json"), bytes);
     let Some(tokens) = tokens(&dir) else { return };
     let _ = tokens.list();
-    let _ = tokens.check(&claims().sign(&MacKey::new(TOKEN_KEY.as_bytes())));
+    let _ = tokens.check(&claims().sign(&TokenKey::new(TOKEN_KEY.as_bytes())));
     let _ = (tokens.for_seed(GROUP, None, None), tokens.revoke(&Revoke::Seeds(GROUP), false));
 }
 

@@ -1,9 +1,10 @@
 //! The content of a token, and its encoding as a JWT with HMAC-SHA-256, which quorum also uses in seeds.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use std::fmt;
+
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
 use quorate_crypto::hash::sha256;
-use quorate_crypto::mac::MacKey;
 use serde::{Deserialize, Serialize};
 
 use super::TokenError;
@@ -11,8 +12,39 @@ use super::people::PERSON;
 use crate::limits::MAX_TOKEN;
 use crate::role::Role;
 
-/// The encoded header of every token that the node signs, `{"alg":"HS256","typ":"JWT"}`, and the dot after it.
-pub(super) const HEADER: &str = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.";
+/// The secret that signs and verifies the node's tokens. `Debug` does not show it.
+pub struct TokenKey {
+    signing: EncodingKey,
+    verifying: DecodingKey,
+    validation: Validation,
+}
+
+impl TokenKey {
+    /// The key with these bytes.
+    ///
+    /// # Panics
+    /// If there are none.
+    #[must_use]
+    pub fn new(secret: &[u8]) -> Self {
+        let mut validation = Validation::new(Algorithm::HS256);
+        // The caller checks `exp` against the node's clock, without the library's leeway.
+        validation.validate_exp = false;
+        validation.required_spec_claims.clear();
+        // Other programs that know `api.jwt_key` may name an audience.
+        validation.validate_aud = false;
+        Self {
+            signing: EncodingKey::from_secret(secret).expect("the secret is not empty"),
+            verifying: DecodingKey::from_secret(secret).expect("the secret is not empty"),
+            validation,
+        }
+    }
+}
+
+impl fmt::Debug for TokenKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TokenKey")
+    }
+}
 
 /// The content of a token. Both spellings of the groups are read and written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,37 +117,32 @@ impl Claims {
         groups
     }
 
+    /// The claims of a token, without any check; `None` if it is not a node's token.
+    #[must_use]
+    pub fn unverified(token: &str) -> Option<Self> {
+        jsonwebtoken::dangerous::insecure_decode_claims(token).ok()
+    }
+
     /// The token with these claims.
     #[must_use]
-    pub fn sign(&self, key: &MacKey) -> String {
-        let body = serde_json::to_vec(self).expect("claims are JSON");
-        let signed = format!("{HEADER}{}", URL_SAFE_NO_PAD.encode(body));
-        let tag = key.tag(signed.as_bytes());
-        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(tag))
+    pub fn sign(&self, key: &TokenKey) -> String {
+        jsonwebtoken::encode(&Header::new(Algorithm::HS256), self, &key.signing)
+            .expect("claims are JSON, and the key fits the algorithm")
     }
 
     /// The claims and the id of a token, if `key` has signed it.
-    pub(super) fn verify(token: &str, key: &MacKey) -> Result<(Self, String), TokenError> {
-        #[derive(Deserialize)]
-        struct Header {
-            alg: String,
-        }
+    pub(super) fn verify(token: &str, key: &TokenKey) -> Result<(Self, String), TokenError> {
         if token.len() > MAX_TOKEN {
             return Err(TokenError::Malformed);
         }
-        let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
-        let (header, body) = signed.split_once('.').ok_or(TokenError::Malformed)?;
-        let decode = |text: &str| URL_SAFE_NO_PAD.decode(text).map_err(|_| TokenError::Malformed);
-        let parsed: Header =
-            serde_json::from_slice(&decode(header)?).map_err(|_| TokenError::Malformed)?;
-        if parsed.alg != "HS256" {
-            return Err(TokenError::Malformed);
-        }
-        if !key.verify(signed.as_bytes(), &decode(signature)?) {
-            return Err(TokenError::Signature);
-        }
-        let claims: Self =
-            serde_json::from_slice(&decode(body)?).map_err(|_| TokenError::Malformed)?;
+        let decoded = jsonwebtoken::decode::<Self>(token, &key.verifying, &key.validation);
+        let claims = decoded
+            .map_err(|error| match error.kind() {
+                ErrorKind::InvalidSignature => TokenError::Signature,
+                _ => TokenError::Malformed,
+            })?
+            .claims;
+        let (signed, _signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
         let id = match claims.jti.as_str() {
             "" => hex::encode(&sha256(signed.as_bytes()).0[..8]),
             // Another program that knows `api.jwt_key` must not appear in the audit log as a person.

@@ -21,7 +21,6 @@ use tokio::sync::{Notify, Semaphore, watch};
 pub use documents::Discovery;
 use documents::{Downloader, Keys};
 
-use super::claims::HEADER;
 use super::{Grant, TokenError};
 use crate::config::OidcConfig;
 use crate::limits::{MAX_CACHED_SIGN_ONS, MAX_SIGN_ON_TOKEN, MAX_WAITING_FOR_ISSUER};
@@ -69,7 +68,7 @@ pub struct Issuer {
 /// The header of a token that this node cannot have signed. All others are checked as local tokens, so a key of the
 /// issuer is never used as an HMAC secret.
 pub(super) fn foreign_header(token: &str) -> Option<Header> {
-    if token.starts_with(HEADER) || token.len() > MAX_SIGN_ON_TOKEN {
+    if token.len() > MAX_SIGN_ON_TOKEN {
         return None;
     }
     jsonwebtoken::decode_header(token).ok().filter(|header| header.alg != Algorithm::HS256)

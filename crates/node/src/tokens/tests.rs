@@ -18,7 +18,7 @@ fn tokens(dir: &TempDir) -> Tokens {
 }
 
 fn signed(claims: &Claims) -> String {
-    claims.sign(&MacKey::new(KEY.as_bytes()))
+    claims.sign(&TokenKey::new(KEY.as_bytes()))
 }
 
 fn seed(tokens: &Tokens, group: GroupId) -> String {
@@ -231,7 +231,8 @@ fn a_short_key_signs_nothing() {
     let claims = Claims::new(String::new(), Role::Chain, Vec::new(), i64::MAX);
     for key in ["", &KEY[1..]] {
         let tokens = open(&dir, Some(key)).expect("the node starts");
-        let guessed = claims.sign(&MacKey::new(key.as_bytes()));
+        // HMAC pads a key with zeros, and the library refuses an empty one.
+        let guessed = claims.sign(&TokenKey::new(format!("{key}\0").as_bytes()));
         assert!(matches!(tokens.check(&guessed), Err(TokenError::Signature)));
         tokens.check(&create(&tokens, new("laptop"))).expect("the keystore's key signs");
     }
@@ -301,4 +302,14 @@ fn no_member_gets_a_token_that_votes_for_this_node() {
             assert!(matches!(tokens.create_link(new, by), Err(TokenError::Invalid(_))));
         }
     }
+}
+
+/// Revocations are stored under the id, which for a token without `jti` is a hash of its text.
+#[test]
+fn a_token_with_the_header_of_earlier_releases_keeps_its_claims_and_its_id() {
+    let token = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJhbGxvd0dyb3VwcyI6WyJnIl0sImV4c\
+        CI6NSwicm9sZSI6Im5vZGUiLCJhdWQiOiJ4In0.zKqlv-rwg30iG4SF4XHBAX_BYwVtry7sNysD0VgPSKU";
+    let (claims, id) = Claims::verify(token, &TokenKey::new(KEY.as_bytes())).expect("signed");
+    assert_eq!((claims.groups(), claims.exp), (vec!["g".to_owned()], 5));
+    assert_eq!(id, "d32a5664fc86fd32");
 }

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use axum::body::Body;
 use axum::http::{Request, Uri, header};
 use quorate_crypto::hash::sha256;
-use quorate_crypto::mac::MacKey;
 use quorate_node::config::Secret;
 use quorate_node::node::NodeKind;
+use quorate_node::tokens::TokenKey;
 use quorate_node::tokens::{Claims, Role};
 use serde_json::{Map, Value, json};
 
@@ -387,7 +387,7 @@ async fn every_route_refuses_callers_without_a_good_token() {
     let before = world.state().await;
     let signed = |key: &str, role, exp| {
         let claims = Claims::new("a token".to_owned(), role, vec![UNKNOWN.to_owned()], exp);
-        Some(claims.sign(&MacKey::new(key.as_bytes())))
+        Some(claims.sign(&TokenKey::new(key.as_bytes())))
     };
     let later = i64::from(u32::MAX);
     for (what, token) in [

@@ -1,7 +1,5 @@
 //! Chooses the group of a command that names none.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use quorate_client::{Api, ApiError};
 use quorate_node::tokens::Claims;
 
@@ -44,8 +42,7 @@ pub fn implied(anchor: Option<&str>, token: Option<&str>) -> Result<Option<Strin
 
 /// The only group of a token. Such a token cannot list groups. The node checks its signature.
 fn of_token(token: &str) -> Option<String> {
-    let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
-    let claims: Claims = serde_json::from_slice(&claims).ok()?;
+    let claims = Claims::unverified(token)?;
     let mut groups = claims.allow_groups;
     groups.pop().filter(|_| groups.is_empty() && claims.role.is_for_groups())
 }
