@@ -2,9 +2,12 @@
 //!
 //! Some editors begin a file with a byte-order mark or write UTF-16. The mark is not part of the text.
 
+use std::borrow::Cow;
 use std::fs::File;
 use std::io::{Error, ErrorKind, Read, Result};
 use std::path::Path;
+
+use encoding_rs::{Encoding, UTF_8};
 
 use crate::limits::MAX_TEXT;
 
@@ -56,30 +59,24 @@ pub fn bytes_up_to(input: impl Read, most: u64) -> Result<Vec<u8>> {
 
 /// The text of a file's bytes, see [`read`].
 pub fn decode(bytes: &[u8]) -> Result<String> {
-    let refused = |why: String| Error::new(ErrorKind::InvalidData, why);
-    let utf16 = |units: Vec<u16>| {
-        String::from_utf16(&units)
-            .map_err(|_| refused("it is damaged UTF-16 text; save it as UTF-8".to_owned()))
-    };
-    match bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes) {
-        [0xff, 0xfe, rest @ ..] if rest.len().is_multiple_of(2) => {
-            utf16(rest.as_chunks().0.iter().copied().map(u16::from_le_bytes).collect())
-        }
-        [0xfe, 0xff, rest @ ..] if rest.len().is_multiple_of(2) => {
-            utf16(rest.as_chunks().0.iter().copied().map(u16::from_be_bytes).collect())
-        }
-        // UTF-16 without a byte-order mark reads as UTF-8 in which every other byte is zero.
-        bytes if bytes.iter().take(64).any(|byte| *byte == 0) => Err(refused(
-            "it is not text, or is UTF-16 without a byte order mark; save it as UTF-8".to_owned(),
-        )),
-        bytes => match std::str::from_utf8(bytes) {
-            Ok(text) => Ok(text.to_owned()),
-            Err(error) => {
-                let line = 1 + bytes[..error.valid_up_to()].iter().filter(|b| **b == b'\n').count();
-                Err(refused(format!("line {line} is not UTF-8 text; save it as UTF-8")))
-            }
-        },
+    // UTF-16 without a byte-order mark reads as UTF-8 in which every other byte is zero.
+    if Encoding::for_bom(bytes).is_none() && bytes.iter().take(64).any(|byte| *byte == 0) {
+        let why = "it is not text, or is UTF-16 without a byte order mark; save it as UTF-8";
+        return Err(Error::new(ErrorKind::InvalidData, why));
     }
+    to_utf8(bytes).map(Cow::into_owned)
+}
+
+/// Decodes UTF-8, or the encoding that a byte-order mark names. It copies only UTF-16.
+pub fn to_utf8(bytes: &[u8]) -> Result<Cow<'_, str>> {
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    if !is_malformed {
+        return Ok(text);
+    }
+    let valid = text.chars().take_while(|letter| *letter != char::REPLACEMENT_CHARACTER);
+    let line = 1 + valid.filter(|letter| *letter == '\n').count();
+    let why = format!("line {line} is not {} text; save it as UTF-8", encoding.name());
+    Err(Error::new(ErrorKind::InvalidData, why))
 }
 
 #[cfg(test)]

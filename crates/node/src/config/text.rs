@@ -31,13 +31,10 @@ pub fn boolean(text: &str) -> Option<bool> {
 
 /// The JSON of a request's body as UTF-8, see [`read`]. Copies the body only if it is UTF-16.
 pub fn json(body: &[u8]) -> Result<Cow<'_, [u8]>> {
-    match body {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Ok(Cow::Owned(decode(body)?.into_bytes())),
-        _ => match body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body) {
-            body if std::str::from_utf8(body).is_ok() => Ok(Cow::Borrowed(body)),
-            other => Err(decode(other).expect_err("it is not UTF-8")),
-        },
-    }
+    Ok(match quorate_client::text::to_utf8(body)? {
+        Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
+        Cow::Owned(text) => Cow::Owned(text.into_bytes()),
+    })
 }
 
 #[cfg(test)]

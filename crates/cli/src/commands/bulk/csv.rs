@@ -1,9 +1,9 @@
 //! Splits CSV into rows and cells, by RFC 4180 with any delimiter.
 //!
-//! The crate `csv` never reports an error. A quote that is not closed makes it take the following rows for one cell, up
-//! to the next quote or the end of the file. It does not tell where a cell's quotes end, so a guard would be a second
-//! parser. This one refuses an open quote, and text behind a closing one.
+//! The parser of `csv_core` never reports an error: after a quote that is not closed, it takes the following rows for
+//! one cell. So each quoted cell is written again, and must equal the text from which it was read.
 
+use csv_core::{ReadFieldResult, Reader, ReaderBuilder, Terminator};
 use quorate_node::limits::MAX_TEXT;
 
 use crate::error::Result;
@@ -44,15 +44,17 @@ pub fn filled(cells: &[String]) -> impl Iterator<Item = &str> {
 /// without cells, because it may be a title.
 pub fn first_rows(lines: &[String], start: u64, delimiter: char) -> Vec<Cells> {
     let (mut rows, mut at) = (Vec::new(), 0);
+    let mut parser = Parser::new(delimiter, false);
     while at < lines.len() {
-        let (mut row, mut is_right) = (Row::default(), true);
+        parser.begin_row();
+        let mut is_right = true;
         let length = lines[at..].iter().position(|line| {
-            is_right = row.add(line.trim_start_matches('\u{feff}'), delimiter);
-            !is_right || !row.in_quotes
+            is_right = parser.add(line.trim_start_matches('\u{feff}'));
+            !is_right || !parser.is_in_quotes()
         });
         let length = length.filter(|_| is_right);
         let cells =
-            row.cells.iter().filter(|_| length.is_some()).map(|cell| cell.trim().to_owned());
+            parser.cells.iter().filter(|_| length.is_some()).map(|cell| cell.trim().to_owned());
         let (first, further) = (start + at as u64, length.unwrap_or(0));
         let found = Cells { first, last: first + further as u64, cells: cells.collect() };
         if length.is_none() || found.filled() > 0 {
@@ -63,72 +65,112 @@ pub fn first_rows(lines: &[String], start: u64, delimiter: char) -> Vec<Cells> {
     rows
 }
 
-/// The next row, and the number of its first line. A line break in a cell becomes LF. With `is_padded` the spaces
-/// before a cell are not part of it.
-pub fn next_row(
-    lines: &mut Lines,
-    delimiter: char,
+/// Reads rows line by line.
+pub struct Parser {
+    reader: Reader,
+    /// Whether the spaces before a cell are not part of it.
     is_padded: bool,
-) -> Result<Option<(u64, Vec<String>)>> {
-    let Some(mut line) = lines.next_filled()? else { return Ok(None) };
-    let (first, mut row, mut size) = (lines.number, Row { is_padded, ..Row::default() }, 0);
-    loop {
-        if !row.add(&line, delimiter) {
-            let what = "has a quoted cell with text after its closing quote";
-            return Err(lines.mistake(first, what).hint(QUOTES));
-        }
-        if !row.in_quotes {
-            return Ok(Some((first, row.cells)));
-        }
-        size += line.len() as u64 + 1;
-        line = match lines.next_line()? {
-            Some(next) if size <= MAX_TEXT => next,
-            _ => return Err(lines.mistake(first, "has a quote that is not closed").hint(QUOTES)),
-        };
-    }
-}
-
-#[derive(Default)]
-struct Row {
+    /// The finished cells of the row.
     cells: Vec<String>,
-    /// Whether the last cell goes on in the next line.
-    in_quotes: bool,
-    is_padded: bool,
+    /// The unfinished cell.
+    cell: Vec<u8>,
+    /// The text from which the unfinished cell was read.
+    source: String,
+    buffer: Vec<u8>,
 }
 
-impl Row {
-    /// Returns `false` if there is text behind a closing quote.
-    fn add(&mut self, mut rest: &str, delimiter: char) -> bool {
-        loop {
-            if !self.in_quotes {
-                // People type a space behind a comma.
-                let trimmed = rest.trim_start_matches(' ');
-                let Some(quoted) = trimmed.strip_prefix('"') else {
-                    rest = if self.is_padded { trimmed } else { rest };
-                    let (cell, next) = rest.split_once(delimiter).unzip();
-                    self.cells.push(cell.unwrap_or(rest).to_owned());
-                    let Some(next) = next else { return true };
-                    rest = next;
-                    continue;
-                };
-                self.cells.push(String::new());
-                (self.in_quotes, rest) = (true, quoted);
-            }
-            let cell = self.cells.last_mut().expect("a quote has begun one");
-            let Some((text, behind)) = rest.split_once('"') else {
-                cell.extend([rest, "\n"]);
-                return true;
-            };
-            cell.push_str(text);
-            if let Some(behind) = behind.strip_prefix('"') {
-                cell.push('"');
-                rest = behind;
-                continue;
-            }
-            self.in_quotes = false;
-            let behind = behind.trim_start_matches(' ');
-            let Some(next) = behind.strip_prefix(delimiter) else { return behind.is_empty() };
-            rest = next;
+impl Parser {
+    /// # Panics
+    /// If the delimiter is not ASCII.
+    pub fn new(delimiter: char, is_padded: bool) -> Self {
+        assert!(delimiter.is_ascii(), "the delimiter is one byte");
+        let reader = ReaderBuilder::new()
+            .delimiter(delimiter as u8)
+            .terminator(Terminator::Any(b'\n'))
+            .build();
+        Self {
+            reader,
+            is_padded,
+            cells: Vec::new(),
+            cell: Vec::new(),
+            source: String::new(),
+            buffer: Vec::new(),
         }
+    }
+
+    /// The next row, and the number of its first line. A line break in a cell becomes LF.
+    pub fn next_row(&mut self, lines: &mut Lines) -> Result<Option<(u64, Vec<String>)>> {
+        let Some(mut line) = lines.next_filled()? else { return Ok(None) };
+        let first = lines.number;
+        let mut size = 0;
+        self.begin_row();
+        loop {
+            if !self.add(&line) {
+                let what = "has a quoted cell with text after its closing quote";
+                return Err(lines.mistake(first, what).hint(QUOTES));
+            }
+            if !self.is_in_quotes() {
+                return Ok(Some((first, std::mem::take(&mut self.cells))));
+            }
+            size += line.len() as u64 + 1;
+            line = match lines.next_line()? {
+                Some(next) if size <= MAX_TEXT => next,
+                _ => {
+                    return Err(lines.mistake(first, "has a quote that is not closed").hint(QUOTES));
+                }
+            };
+        }
+    }
+
+    fn begin_row(&mut self) {
+        self.reader.reset();
+        self.cells.clear();
+        self.cell.clear();
+        self.source.clear();
+    }
+
+    /// Whether the last cell continues in the next line.
+    fn is_in_quotes(&self) -> bool {
+        self.source.starts_with('"')
+    }
+
+    /// Returns `false` if there is text after a closing quote.
+    fn add(&mut self, line: &str) -> bool {
+        let line = format!("{line}\n");
+        self.buffer.resize(line.len(), 0);
+        let mut rest = line.as_str();
+        while !rest.is_empty() {
+            // People type a space after a comma.
+            let trimmed = rest.trim_start_matches(' ');
+            if self.source.is_empty() && (self.is_padded || trimmed.starts_with('"')) {
+                rest = trimmed;
+            }
+            let (result, read, written) = self.reader.read_field(rest.as_bytes(), &mut self.buffer);
+            self.cell.extend_from_slice(&self.buffer[..written]);
+            self.source.push_str(&rest[..read]);
+            rest = &rest[read..];
+            if matches!(result, ReadFieldResult::Field { .. }) && !self.finish_cell() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Returns `false` if there is text after the cell's closing quote.
+    fn finish_cell(&mut self) -> bool {
+        let mut cell =
+            String::from_utf8(std::mem::take(&mut self.cell)).expect("only ASCII is removed");
+        // The delimiter, or the end of the line.
+        self.source.pop();
+        if self.source.starts_with('"') {
+            let quoted = self.source.trim_end_matches(' ');
+            cell.truncate(cell.len() - (self.source.len() - quoted.len()));
+            if quoted != format!("\"{}\"", cell.replace('"', "\"\"")) {
+                return false;
+            }
+        }
+        self.source.clear();
+        self.cells.push(cell);
+        true
     }
 }

@@ -169,6 +169,10 @@ fn read_head(lines: &mut Lines, flags: &ColumnFlags) -> Result<(Vec<String>, Vec
     {
         let named = line.trim_matches('"').strip_prefix("sep=").and_then(|it| it.chars().next());
         match named.filter(|_| head.is_empty()) {
+            Some(delimiter) if !delimiter.is_ascii() => {
+                let what = format!("names the delimiter {delimiter:?}, which is not ASCII");
+                return Err(lines.mistake(lines.number, what).hint("save the file with commas"));
+            }
             Some(delimiter) => delimiters = vec![delimiter],
             None => {
                 size += line.len() as u64;

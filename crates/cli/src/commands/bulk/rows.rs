@@ -297,7 +297,8 @@ fn read_csv(lines: &mut Lines, header: &Header, table: &mut Table) -> Result<Vec
     // Spreadsheets add columns without a name for cells that only have a format.
     let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
     let (mut pages, mut is_first) = (Pages::default(), true);
-    while let Some((line, cells)) = csv::next_row(lines, *delimiter, *is_padded)? {
+    let mut parser = csv::Parser::new(*delimiter, *is_padded);
+    while let Some((line, cells)) = parser.next_row(lines)? {
         if csv::filled(&cells).next().is_none() || pages.is_heading(lines, header, line, &cells)? {
             continue;
         }

@@ -63,6 +63,34 @@ fn every_way_to_save_a_table_gives_the_same_rows() {
 }
 
 #[test]
+fn malformed_bytes_are_refused_with_their_line_and_never_replaced() {
+    let utf16 = |end: &[u8]| {
+        let units = "\u{feff}id\r\n1\r\n2".encode_utf16().flat_map(u16::to_le_bytes);
+        Vec::from_iter(units.chain(end.iter().copied()))
+    };
+    for file in [
+        b"id\n1\n2\xff\n3\n".to_vec(),
+        b"id\n1\n2\xc3".to_vec(),
+        utf16(b"\x00\xd8\n\0"),
+        utf16(b"a"),
+    ] {
+        let error = rows_in(&file, CodePage::Utf8).expect_err("it is malformed");
+        assert!(error.message.contains("line 3 of the file is not valid text"), "{error}");
+    }
+    assert_eq!(rows("id\n\u{fffd}\n").expect("a valid character")[0].0, "\u{fffd}");
+}
+
+#[test]
+fn a_character_or_a_line_end_may_span_two_reads() {
+    for padding in 8175..8195 {
+        let value = "x".repeat(padding) + "€";
+        let file = format!("id,value\r\n1,\"{value}\r\n\" \r\n2, \"\"\r\n");
+        let expected = [("1".to_owned(), value + "\n"), ("2".to_owned(), String::new())];
+        assert_eq!(rows(&file).expect("two rows"), expected);
+    }
+}
+
+#[test]
 fn a_heading_may_have_two_lines() {
     for (file, value) in [
         ("id;\"Unit price\n(EUR)\"\r\n7;1,50\r\n", r#"{"Unit price\n(EUR)":"1,50","id":"7"}"#),
@@ -118,6 +146,8 @@ fn whatever_would_lose_a_row_or_a_cell_is_refused_with_its_line() {
         ("id,n\r\n1,a\r\n\r\n2,\"b\r\n3,c\r\n", 4, "not closed"),
         ("id,n\n1,\"a\n2,\"b\"\n", 2, "after its closing quote"),
         ("id,n\n1,\"a\nb\"\n2,1,5\n", 4, "column 3"),
+        ("id,n\n1,\"a\n2,\"b\n", 2, "after its closing quote"),
+        ("sep=§\nid§n\n1§a\n", 1, "not ASCII"),
         ("id,n\n1\n", 2, "only 1 of the 2 cells"),
         ("id,n\n1,a\n1,b\n", 3, "as line 2"),
         ("id,n\n,a\n", 2, "empty key"),
