@@ -351,16 +351,21 @@ pub struct KvImportArgs {
 /// The flags that choose the columns of `kv import`.
 #[derive(Args, Clone, Debug)]
 pub struct ColumnFlags {
-    /// The column or field with the keys.
+    /// The column or field with the keys. For a nested field of JSON, join the names with dots.
     #[arg(long, value_name = "NAME", default_value = "key")]
     pub key: String,
-    /// The column or field with the values; the others are ignored. Default: `value` if rows contain only that column
-    /// and the key, otherwise the whole row as a JSON object.
+    /// The column or field with the values, or `.` for the whole row as a JSON object. Default: `value` if rows
+    /// contain only that column and the key, otherwise the whole row.
     #[arg(long, value_name = "NAME")]
     pub value: Option<String>,
     /// The line on which the header of a CSV file begins. Default: the first line that contains the key column.
     #[arg(long, value_name = "LINE", value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub header_line: Option<u64>,
+}
+
+impl ColumnFlags {
+    /// The argument of `--value` that stores the whole row.
+    pub const WHOLE_ROW: &str = ".";
 }
 
 /// The encoding of a text file.

@@ -4,8 +4,10 @@
 //! state of its own: the same command goes on after an interruption, because the node knows what it already has.
 
 mod csv;
+mod escapes;
 mod header;
 pub mod import;
+mod json_line;
 pub mod posts;
 mod repeats;
 pub(super) mod rows;

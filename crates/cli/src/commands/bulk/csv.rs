@@ -116,7 +116,9 @@ impl Parser {
             line = match lines.next_line()? {
                 Some(next) if size <= MAX_TEXT => next,
                 _ => {
-                    return Err(lines.mistake(first, "has a quote that is not closed").hint(QUOTES));
+                    return Err(lines
+                        .mistake(first, "has a quote that is not closed")
+                        .hint(QUOTES));
                 }
             };
         }

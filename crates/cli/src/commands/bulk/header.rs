@@ -24,6 +24,8 @@ pub struct Header {
     pub delimiter: char,
     /// Whether a space follows each delimiter, as people type it.
     pub is_padded: bool,
+    /// Whether the file could be in PostgreSQL's text format: tabs or one column, and no line `sep=`.
+    pub may_have_escapes: bool,
     pub names: Vec<String>,
     pub key: usize,
     /// `None`: the value is the whole row.
@@ -102,6 +104,7 @@ impl Header {
     /// Reads up to the end of the header.
     pub fn find(lines: &mut Lines, flags: &ColumnFlags) -> Result<Self> {
         let (head, delimiters) = read_head(lines, flags)?;
+        let is_declared = delimiters.len() == 1;
         let start = lines.number + 1 - head.len() as u64;
         let readings = Vec::from_iter(delimiters.into_iter().map(|delimiter| Reading {
             delimiter,
@@ -133,7 +136,8 @@ impl Header {
         if let Some(name) = names.iter().find(|name| !name.is_empty() && !named.insert(*name)) {
             return Err(lines.mistake(row.first, format!("has two columns called {name:?}")));
         }
-        let value = match &flags.value {
+        let value = match flags.value.as_deref() {
+            Some(ColumnFlags::WHOLE_ROW) => None,
             Some(name) => Some(column(names, name).ok_or_else(|| {
                 lines.mistake(row.first, format!("has the columns {names:?}, but not {name:?}"))
             })?),
@@ -150,6 +154,7 @@ impl Header {
             line: row.first,
             delimiter,
             is_padded,
+            may_have_escapes: !is_declared && (delimiter == '\t' || names.len() == 1),
             names: names.clone(),
             key,
             value,

@@ -1,7 +1,6 @@
 //! Reads the keys and values of `quorate kv import` from JSON lines or CSV.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,9 +8,10 @@ use quorate_client::export::{BASE64, ENCODING};
 use quorate_client::limits::MAX_BYTES_AT_ONCE;
 use quorate_ledger::encoding::json::RawJson;
 use quorate_ledger::state::MAX_KEY;
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 
+use super::escapes::Escapes;
 use super::header::{Header, is_alike, shared};
+use super::json_line::Object;
 use super::posts::object;
 use super::spool::{Record, Records, Spool};
 use super::{csv, repeats};
@@ -51,7 +51,7 @@ pub fn read(mut lines: Lines, flags: &ColumnFlags) -> Result<Rows> {
             ))
             .hint("omit --header-line"));
         } else if is_json {
-            notes = read_json(&mut lines, flags, &mut table)?;
+            read_json(&mut lines, flags, &mut table)?;
         } else {
             let header = Header::find(&mut lines, flags)?;
             titles.extend(header.titles.iter().map(|title| title.first));
@@ -99,105 +99,72 @@ impl Table {
     }
 }
 
-/// The members of a JSON object, also those that it has twice.
-struct Members<'a>(Vec<(String, RawJson<'a>)>);
-
-impl<'de> Deserialize<'de> for Members<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Self(Vec::new()))
-    }
-}
-
-impl<'de> Visitor<'de> for Members<'de> {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut object: A) -> Result<Self, A::Error> {
-        while let Some(member) = object.next_entry()? {
-            self.0.push(member);
-        }
-        Ok(self)
-    }
-}
-
-/// Reads JSON lines, and returns notes for the user.
-fn read_json(lines: &mut Lines, flags: &ColumnFlags, table: &mut Table) -> Result<Vec<String>> {
-    let mut notes = Vec::new();
-    // The number of the first line, and whether it is a pair of a key and a value.
-    let mut first = None;
+/// Reads JSON lines.
+fn read_json(lines: &mut Lines, flags: &ColumnFlags, table: &mut Table) -> Result<()> {
+    // The first line with only the key and `value`, and the first with other fields.
+    let mut first_pair = None;
+    let mut first_record = None;
     while let Some(line) = lines.next_filled()? {
-        let (text, number) = (object(lines, &line)?, lines.number);
-        let unreadable = |error| {
-            lines.mistake(number, format!("contains a string that is not valid Unicode: {error}"))
-        };
-        let Members(members) = serde_json::from_str(text).map_err(unreadable)?;
-        let member = |name: &str, flag: &str| {
-            let mut found = members.iter().filter(|(given, _)| given == name);
-            match (found.next(), found.next()) {
-                (Some((_, value)), None) => Ok(value.get()),
-                (Some(_), _) => Err(lines.mistake(number, format!("has the field {name:?} twice"))),
-                (None, _) => Err(lines
-                    .mistake(number, format!("has no field {name:?}"))
-                    .hint(format!("choose the field with {flag} NAME"))),
-            }
-        };
-        let plain = |json: &str| match json.starts_with('"') {
-            true => serde_json::from_str::<String>(json).map_err(unreadable),
-            false => Ok(json.to_owned()),
-        };
-        let key = member(&flags.key, "--key")?;
-        if !key.starts_with(|first: char| matches!(first, '"' | '-' | '0'..='9')) {
-            return Err(lines.mistake(number, "has a key that is neither a string nor a number"));
-        }
-        if members.iter().any(|(name, _)| name == ENCODING) {
-            let wrong = || {
-                let what =
-                    format!("has the field {ENCODING:?}, but is not a key and a value in base64");
-                lines.mistake(number, what)
-            };
-            if members.len() != 3 || plain(member(ENCODING, "--key")?)? != BASE64 {
-                return Err(wrong());
-            }
-            let value = member(flags.value.as_deref().unwrap_or("value"), "--value")?;
-            let decode = |json: &str| {
-                let text = serde_json::from_str::<String>(json).ok();
-                text.and_then(|text| STANDARD.decode(text).ok()).ok_or_else(wrong)
-            };
-            table.add_bytes(lines, number, &decode(key)?, &decode(value)?)?;
+        let number = lines.number;
+        let text = object(lines, &line)?;
+        let fields = Object::parse(lines, text)?;
+        let key = fields.key(&flags.key)?;
+        if fields.has(ENCODING) {
+            let [key, value] = decode_exported(lines, &fields, key, flags)?;
+            table.add_bytes(lines, number, &key, &value)?;
             continue;
         }
-        let is_pair = flags.key != "value"
-            && members.len() == 2
-            && members.iter().any(|(name, _)| name == "value");
-        let (first_line, has_pairs) = *first.get_or_insert((number, is_pair));
-        let value = match &flags.value {
-            Some(name) => plain(member(name, "--value")?)?,
-            None if !has_pairs => {
-                if is_pair && notes.is_empty() {
-                    notes.push(format!(
-                        "warning: line {number} has only a key and \"value\", but line {first_line} has other fields, \
-                         so every line is stored whole. To store only the field \"value\" of each line, use --value \
-                         value"
-                    ));
-                }
+        let is_pair = fields.members.len() == 2
+            && fields.has("value")
+            && flags.key.split('.').next() != Some("value");
+        let value = match flags.value.as_deref() {
+            Some(ColumnFlags::WHOLE_ROW) => text.to_owned(),
+            Some(path) => fields.plain(fields.field(path, "--value")?)?,
+            None if is_pair => {
+                first_pair.get_or_insert(number);
+                fields.plain(fields.field("value", "--value")?)?
+            }
+            None => {
+                first_record.get_or_insert(number);
                 text.to_owned()
             }
-            None if is_pair => plain(member("value", "--value")?)?,
-            None => {
-                let what =
-                    format!("has fields other than a key and \"value\", unlike line {first_line}");
-                let hint = "the first line determines what is stored, and in this file that is only the field \
-                    \"value\". To confirm that and ignore all other fields, use --value value. To store whole \
-                    lines instead, add a third field to the first line";
-                return Err(lines.mistake(number, what).hint(hint));
-            }
         };
-        table.add(lines, number, &plain(key)?, &value)?;
+        // The map would get a mix of bare values and objects.
+        if let Some((pair, record)) = first_pair.zip(first_record) {
+            let what = if is_pair {
+                format!("has only a key and \"value\", unlike line {record}")
+            } else {
+                format!("has fields other than a key and \"value\", unlike line {pair}")
+            };
+            let hint =
+                "use --value . to store each line whole, or --value value to store only that field";
+            return Err(lines.mistake(number, what).hint(hint));
+        }
+        table.add(lines, number, &fields.plain(key)?, &value)?;
     }
-    Ok(notes)
+    Ok(())
+}
+
+/// The key and the value of a line that an export has written in base64.
+fn decode_exported(
+    lines: &Lines,
+    fields: &Object<'_>,
+    key: RawJson<'_>,
+    flags: &ColumnFlags,
+) -> Result<[Vec<u8>; 2]> {
+    let wrong = || {
+        let what = format!("has the field {ENCODING:?}, but is not a key and a value in base64");
+        lines.mistake(lines.number, what)
+    };
+    if fields.members.len() != 3 || fields.plain(fields.field(ENCODING, "--key")?)? != BASE64 {
+        return Err(wrong());
+    }
+    let value = fields.field(flags.value.as_deref().unwrap_or("value"), "--value")?;
+    let decode = |json: RawJson<'_>| {
+        let text = serde_json::from_str::<String>(json.get()).ok();
+        text.and_then(|text| STANDARD.decode(text).ok()).ok_or_else(wrong)
+    };
+    Ok([decode(key)?, decode(value)?])
 }
 
 /// Tells rows from the headings that a report has on each page, and that `cat` leaves between files.
@@ -297,6 +264,7 @@ fn read_csv(lines: &mut Lines, header: &Header, table: &mut Table) -> Result<Vec
     // Spreadsheets add columns without a name for cells that only have a format.
     let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
     let (mut pages, mut is_first) = (Pages::default(), true);
+    let mut escapes = Escapes::default();
     let mut parser = csv::Parser::new(*delimiter, *is_padded);
     while let Some((line, cells)) = parser.next_row(lines)? {
         if csv::filled(&cells).next().is_none() || pages.is_heading(lines, header, line, &cells)? {
@@ -322,6 +290,11 @@ fn read_csv(lines: &mut Lines, header: &Header, table: &mut Table) -> Result<Vec
                 .mistake(line, what)
                 .hint("add empty cells, or remove the line if it is a title or a note"));
         }
+        if header.may_have_escapes {
+            for (at, cell) in cells.iter().enumerate() {
+                escapes.add(line, cell, at == *key || value.is_none_or(|value| at == value));
+            }
+        }
         let key = &cells[*key];
         if key.trim() != key {
             let what = format!("has white space around its key {key:?}");
@@ -335,6 +308,7 @@ fn read_csv(lines: &mut Lines, header: &Header, table: &mut Table) -> Result<Vec
         };
         table.add(lines, line, key, &value.map_or_else(whole, |at| cells[at].clone()))?;
     }
+    escapes.check(lines)?;
     if pages.titles > 0 {
         let what = "is a title at the end of the file, with no header below it";
         return Err(lines.mistake(lines.number, what).hint("remove the title"));

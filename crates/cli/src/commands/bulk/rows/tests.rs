@@ -184,15 +184,78 @@ fn whatever_would_lose_a_row_or_a_cell_is_refused_with_its_line() {
     }
 }
 
+/// The rows of a file as `KEY=VALUE`, with these arguments of `--key` and `--value`.
+fn chosen(file: &str, key: &str, value: Option<&str>) -> Result<Vec<String>> {
+    let lines = Lines::of("the file", Cursor::new(file.to_owned()), CodePage::Utf8)?;
+    let flags =
+        ColumnFlags { key: key.to_owned(), value: value.map(str::to_owned), header_line: None };
+    let records = read(lines, &flags)?.records.part(100)?;
+    Ok(records.iter().map(|it| format!("{}={}", text(&it.key), text(&it.value))).collect())
+}
+
 #[test]
-fn pairs_after_a_whole_row_are_stored_whole_with_one_warning() {
-    let lines =
-        [r#"{"id":1,"value":5,"unit":"kg"}"#, r#"{"id":2,"value":7}"#, r#"{"id":3,"value":8}"#];
-    let file = lines.join("\n");
-    let values = Vec::from_iter(rows(&file).expect("rows").into_iter().map(|(_, value)| value));
-    assert_eq!(values, lines);
-    let notes = |file: &str| all_of(file.as_bytes(), CodePage::Utf8, None).expect("rows").notes;
-    assert!(matches!(&notes(&file)[..], [note] if note.starts_with("warning: line 2 ")));
-    assert!(notes(lines[0]).is_empty());
-    assert!(notes(&lines[1..].join("\n")).is_empty());
+fn a_line_has_the_same_value_whatever_other_lines_there_are() {
+    let (record, pair) = (r#"{"id":1,"value":5,"unit":"kg"}"#, r#"{"id":2,"value":7}"#);
+    assert_eq!(chosen(pair, "id", None).expect("a pair"), ["2=7"]);
+    for file in [format!("{record}\n{pair}"), format!("{pair}\n{record}")] {
+        let error = chosen(&file, "id", None).expect_err("it is ambiguous");
+        assert!(error.message.contains("unlike line 1"), "{error}");
+        assert!(error.hint.expect("advice").contains("--value ."));
+        assert!(chosen(&file, "id", Some("value")).expect("values").contains(&"2=7".to_owned()));
+        assert!(chosen(&file, "id", Some(".")).expect("lines").contains(&format!("2={pair}")));
+    }
+    assert_eq!(
+        chosen("id,value\n2,7", "id", Some(".")).expect("a row"),
+        [r#"2={"id":"2","value":"7"}"#]
+    );
+}
+
+#[test]
+fn key_and_value_may_be_nested_fields() {
+    let line =
+        r#"{"_id":{"$oid":"0a"},"part":{"name":"nut","size":{"mm": 6}},"a.b":1,"a":{"b":2}}"#;
+    for (key, value, row) in [
+        ("_id.$oid", "part.name", "0a=nut"),
+        ("part.size.mm", "part.size", r#"6={"mm": 6}"#),
+        ("a.b", "a.b", "1=1"),
+    ] {
+        assert_eq!(chosen(line, key, Some(value)).expect(key), [row]);
+    }
+    let hint = chosen(line, "_id", None).expect_err("an object").hint.expect("advice");
+    assert!(hint.contains("--key '_id.$oid'"), "{hint}");
+    for (line, key, words) in [
+        (line, "part.name.x", r#"no field "part.name.x""#),
+        (line, "_id.", "no field"),
+        (r#"{"a":{"b":1,"b":2}}"#, "a.b", "twice"),
+    ] {
+        assert!(chosen(line, key, None).expect_err(key).message.contains(words), "{key}");
+    }
+    let inside = r#"{"n":1,"value":{"id":2}}"#;
+    assert_eq!(chosen(inside, "value.id", None).expect("a row"), [format!("2={inside}")]);
+}
+
+#[test]
+fn the_text_format_of_postgresql_is_refused_but_windows_paths_are_not() {
+    let table = |cells: &[&str]| {
+        let rows = cells.iter().enumerate().map(|(id, cell)| format!("{id}\t{cell}\n"));
+        format!("id\tvalue\n{}", String::from_iter(rows))
+    };
+    let imported = |file: &str| Vec::from_iter(rows(file).expect(file).into_iter().map(|it| it.1));
+    for cells in [["a", r"\N"], ["a", r"C:\\scans"], ["a", r"Note:\nring"], [r"C:\x", r"\N"]] {
+        let error = rows(&table(&cells)).expect_err(cells[1]);
+        assert!(error.message.starts_with("line 3 of the file has an escape"), "{error}");
+        assert!(error.hint.expect("advice").contains("FORMAT csv"));
+        assert_eq!(imported(&format!("sep=\t\n{}", table(&cells))), cells);
+        assert_eq!(imported(&table(&cells).replace('\t', ",")), cells);
+    }
+    for cells in
+        [[r"docs\new", r"C:\temp\new"], [r"\\files\share", "a"], [r"CORP\bob", r"CORP\Ann"]]
+    {
+        assert_eq!(imported(&table(&cells)), cells);
+    }
+    assert!(rows("id\na\\\\b\n").is_err());
+    assert_eq!(
+        chosen("id\tn\tnote\n1\t5\t\\N\n", "id", Some("n")).expect("no escape is stored"),
+        ["1=5"]
+    );
 }
