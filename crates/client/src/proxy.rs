@@ -2,12 +2,13 @@
 //!
 //! Only `https:` requests use it, because a proxy could read the token of any other.
 
-use std::net::IpAddr;
-
+use hyper_util::client::proxy::matcher::Matcher;
 use reqwest::{Method, Url};
 
-use crate::http::http_client;
+use crate::http::{http_client, innermost};
 
+/// The hosts that a proxy would take for its own machine.
+const THIS_MACHINE: &str = "localhost,127.0.0.0/8,0.0.0.0,::1,::,::ffff:127.0.0.0/104";
 /// The message does not repeat the variable, which may have a password.
 const INVALID: &str = "HTTPS_PROXY is not a URL such as http://proxy.example:3128";
 const REFUSES_LOGIN: &str = "the proxy of HTTPS_PROXY refuses the login";
@@ -31,6 +32,13 @@ pub enum ProxyFailure {
 }
 
 impl ProxyFailure {
+    /// Why the proxy has failed a request of another HTTP client that uses [`proxy_for_url`](crate::proxy_for_url),
+    /// with a description. `None` if the error is about something else.
+    pub async fn of_request(error: &reqwest::Error) -> Option<(Self, String)> {
+        let reason = tunnel_failure(error.url()?, &innermost(error)).await?;
+        Some((Self::in_reason(&reason)?, reason))
+    }
+
     /// Whether a retry would fail in the same way. The node has not received the request.
     #[must_use]
     pub const fn is_permanent(self) -> bool {
@@ -126,13 +134,11 @@ pub fn for_url(url: &Url) -> Result<Option<Url>, &'static str> {
         let values = [name.to_lowercase(), name.to_owned()].map(std::env::var);
         values.into_iter().flatten().find(|value| !value.is_empty()).unwrap_or_default()
     };
-    choose(url, variable("HTTPS_PROXY").trim(), &variable("NO_PROXY").to_lowercase())
+    choose(url, variable("HTTPS_PROXY").trim(), &variable("NO_PROXY"))
 }
 
 fn choose(url: &Url, proxy: &str, exempt: &str) -> Result<Option<Url>, &'static str> {
-    let this_machine = ["localhost", "127.0.0.0/8", "0.0.0.0", "::1", "::"];
-    let mut exempt = exempt.split([',', ' ']).chain(this_machine);
-    if url.scheme() != "https" || proxy.is_empty() || exempt.any(|entry| covers(entry, url)) {
+    if url.scheme() != "https" || proxy.is_empty() || is_exempt(url, exempt) {
         return Ok(None);
     }
     let scheme = if proxy.contains("://") { "" } else { "http://" };
@@ -144,27 +150,14 @@ fn choose(url: &Url, proxy: &str, exempt: &str) -> Result<Option<Url>, &'static 
     Ok(Some(proxy))
 }
 
-/// Whether an entry of `NO_PROXY` covers a URL: `*`, a network, or an address or domain with an optional port.
-fn covers(entry: &str, url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']', '.']);
-    let port = format!(":{}", url.port().unwrap_or(443));
-    let name = entry.strip_suffix(&port).unwrap_or(entry).trim_matches(['[', ']', '*', '.']);
-    match host.parse::<IpAddr>() {
-        _ if entry == "*" => true,
-        Ok(ip) => is_in(ip.to_canonical(), name),
-        Err(_) => format!(".{host}").ends_with(&format!(".{name}")),
-    }
-}
-
-fn is_in(ip: IpAddr, network: &str) -> bool {
-    let whole = if ip.is_ipv4() { "32" } else { "128" };
-    let (first, length) = network.split_once('/').unwrap_or((network, whole));
-    let common_bits = match (ip, first.parse::<IpAddr>()) {
-        (IpAddr::V4(ip), Ok(IpAddr::V4(first))) => (ip.to_bits() ^ first.to_bits()).leading_zeros(),
-        (IpAddr::V6(ip), Ok(IpAddr::V6(first))) => (ip.to_bits() ^ first.to_bits()).leading_zeros(),
-        _ => return false,
-    };
-    length.parse::<u32>().is_ok_and(|length| common_bits >= length)
+/// Whether `NO_PROXY` covers the URL, or the URL names this machine.
+fn is_exempt(url: &Url, no_proxy: &str) -> bool {
+    // The matcher skips a proxy whose URL is invalid, and requests would bypass it. So it gets a placeholder.
+    let matcher = Matcher::builder()
+        .all("http://proxy")
+        .no(format!("{no_proxy},{THIS_MACHINE}"))
+        .build_lossy();
+    url.as_str().parse().is_ok_and(|uri| matcher.intercept(&uri).is_none())
 }
 
 #[cfg(test)]
@@ -179,7 +172,7 @@ mod tests {
             ("https://192.0.2.1", "192.0.3.0/24,2.1", true),
             ("http://ledger.example", "", false),
             ("https://ledger.example", "other, .example", false),
-            ("https://ledger.example:8002", "*.example:8002", false),
+            ("https://ledger.example:8002", "Ledger.Example", false),
             ("https://192.0.2.1", "192.0.2.0/24", false),
             ("https://192.0.2.1", "*", false),
             ("https://[fd00::1]", "fd00::/8", false),

@@ -9,6 +9,29 @@ use super::{Setup, ids, keys};
 use crate::services::source::{Copying, fails, succeeds};
 
 #[tokio::test]
+async fn a_refused_proxy_password_is_not_retried() {
+    let setup = Setup::start().await;
+    setup.write("a").await;
+    // Only a second request reveals a status other than 407.
+    for (status, expected) in [(407, 1), (401, 2)] {
+        let (listener, port) = listener();
+        let (sender, logins) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            for mut client in listener.incoming().flatten() {
+                let _ = sender.send(request_head(&client));
+                let answer = format!("HTTP/1.1 {status} No\r\ncontent-length: 0\r\n\r\n");
+                let _ = std::io::Write::write_all(&mut client, answer.as_bytes());
+            }
+        });
+        let mut command = setup.sink("--once --timeout 10 --url https://shop.invalid/hook");
+        command.env("https_proxy", format!("http://dave:old@127.0.0.1:{port}"));
+        command.env_remove("NO_PROXY").env_remove("no_proxy");
+        fails(&command.output().expect("it starts"), "refuses the login");
+        assert_eq!(logins.try_iter().count(), expected, "{status}");
+    }
+}
+
+#[tokio::test]
 async fn a_killed_sink_repeats_only_the_unanswered_event_also_within_a_transaction() {
     let setup = Setup::start().await;
     setup.write("a b c").await;

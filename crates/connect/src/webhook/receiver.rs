@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use percent_encoding::percent_decode_str;
-use quorate_client::{proxy_for_url, tls};
+use quorate_client::{ProxyFailure, proxy_for_url, tls};
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use reqwest::{Client, Proxy, Response, StatusCode, Url, redirect};
 
@@ -89,7 +89,7 @@ impl Receiver {
         let limit = self.timeout + transfer_time(body.len());
         match tokio::time::timeout(limit, request.send()).await {
             Ok(Ok(response)) => self.outcome(response).await,
-            Ok(Err(error)) => Err(self.unreachable(&error)),
+            Ok(Err(error)) => Err(self.unreachable(&error).await),
             Err(_) => {
                 let (name, seconds) = (&self.name, limit.as_secs());
                 let reason = format!("{name} did not answer within {seconds} s (--timeout)");
@@ -122,7 +122,18 @@ impl Receiver {
         Err(Failure::Transient { reason, retry_after })
     }
 
-    fn unreachable(&self, error: &reqwest::Error) -> Failure {
+    async fn unreachable(&self, error: &reqwest::Error) -> Failure {
+        // Retries with a refused password would lock the proxy's account.
+        if let Ok(Some((failure, why))) =
+            tokio::time::timeout(self.timeout, ProxyFailure::of_request(error)).await
+            && failure.is_permanent()
+        {
+            return Failure::Permanent(Error::failed(
+                format!("cannot reach {}: {why}", self.name),
+                "correct the user and password in HTTPS_PROXY or the proxy's rules, or add the receiver's host to \
+                 NO_PROXY",
+            ));
+        }
         let reason = format!("cannot reach {}: {}", self.name, quote(&self.url, &innermost(error)));
         match tls::Failure::among(error) {
             Some(failure) => Failure::Permanent(Error::failed(reason, failure.advice("--ca FILE"))),
