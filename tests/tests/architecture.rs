@@ -451,6 +451,31 @@ fn the_executor_reads_the_founders_key_only_where_that_gives_no_lasting_right() 
     assert_eq!(found, allowed, "ask `executor::gate` who the owners are");
 }
 
+/// `RawValue` rejects JSON with a key that any member can post. `RawJson` replaces it.
+#[test]
+fn no_crate_keeps_json_in_the_raw_values_of_serde_json() {
+    for (path, text) in ours(&metadata())
+        .keys()
+        .filter(|name| root().join("crates").join(name).exists())
+        .flat_map(|name| sources(name))
+    {
+        let used = ["value::RawValue", "&RawValue", "<RawValue>", "to_raw_value"];
+        assert!(!used.iter().any(|name| text.contains(name)), "{path}");
+    }
+}
+
+/// A program can have only one version of each major release, so a bound would keep our libraries out of it.
+#[test]
+fn no_requirement_excludes_a_compatible_release() {
+    for package in metadata().workspace_packages() {
+        for dependency in package.dependencies.iter().filter(|it| it.path.is_none()) {
+            let required = dependency.req.to_string();
+            let is_open = required.starts_with('^') && !required.contains(',');
+            assert!(is_open, "{} requires {} {required}", package.name, dependency.name);
+        }
+    }
+}
+
 /// A command with a reader of its own would refuse forms that the others take.
 #[test]
 fn commands_read_files_anchors_and_times_only_through_the_common_readers() {

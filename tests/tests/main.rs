@@ -45,6 +45,7 @@ mod portability;
 mod private;
 mod quorum_cli;
 mod release;
+mod reserved_key;
 mod rest;
 mod round_trips;
 mod scale;

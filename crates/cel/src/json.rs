@@ -328,6 +328,12 @@ mod tests {
     }
 
     #[test]
+    fn the_key_that_serde_json_reserves_is_an_ordinary_one() {
+        let text = r#"{"a":{"$serde_json::private::RawValue":"1"}}"#;
+        assert_eq!(outcome(text, 10_000).0, Ok(text.to_owned()));
+    }
+
+    #[test]
     fn a_string_field_has_the_same_value_and_cost_after_a_space() {
         let text = r#"{"a":"one\\two\"","b":""}"#;
         let cost = 5 * ELEMENT + 2;

@@ -7,7 +7,7 @@ use tempfile::NamedTempFile;
 
 /// One node with one group.
 pub struct SourceNode {
-    cluster: Net,
+    pub cluster: Net,
     /// `None` for a `cft` group and for a consortium.
     pub group: Option<Group>,
     pub id: String,

@@ -20,7 +20,7 @@ async fn a_refused_proxy_password_is_not_retried() {
             for mut client in listener.incoming().flatten() {
                 let _ = sender.send(request_head(&client));
                 let answer = format!("HTTP/1.1 {status} No\r\ncontent-length: 0\r\n\r\n");
-                let _ = std::io::Write::write_all(&mut client, answer.as_bytes());
+                let _ = client.write_all(answer.as_bytes());
             }
         });
         let mut command = setup.sink("--once --timeout 10 --url https://shop.invalid/hook");

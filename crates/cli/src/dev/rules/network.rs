@@ -1,6 +1,8 @@
 //! What applications need to reach the network, and the files that contain it.
 
-use quorate_storage::private_file;
+use std::io::Write as _;
+
+use atomic_write_file::AtomicWriteFile;
 use serde::Serialize;
 
 use super::state::{Kept, key_file};
@@ -85,8 +87,12 @@ impl Network {
         let network = Self { group: GROUP, group_id, anchor, firms, applications };
         // A script may wait for the file to appear, so it must appear complete.
         let file = dir.path().join(NETWORK_FILE);
-        private_file::replace(dir.path(), NETWORK_FILE, pretty(&to_json(&network)).as_bytes())
-            .map_err(|error| CliError::file("write", &file, &error))?;
+        let write = || {
+            let mut staged = AtomicWriteFile::open(&file)?;
+            staged.write_all(pretty(&to_json(&network)).as_bytes())?;
+            staged.commit()
+        };
+        write().map_err(|error| CliError::file("write", &file, &error))?;
         Ok(network)
     }
 
