@@ -454,11 +454,9 @@ fn the_executor_reads_the_founders_key_only_where_that_gives_no_lasting_right() 
 /// `RawValue` rejects JSON with a key that any member can post. `RawJson` replaces it.
 #[test]
 fn no_crate_keeps_json_in_the_raw_values_of_serde_json() {
-    for (path, text) in ours(&metadata())
-        .keys()
-        .filter(|name| root().join("crates").join(name).exists())
-        .flat_map(|name| sources(name))
-    {
+    let names = ARROWS.map(|(name, _)| name);
+    let crates = names.into_iter().filter(|name| root().join("crates").join(name).exists());
+    for (path, text) in crates.flat_map(sources) {
         let used = ["value::RawValue", "&RawValue", "<RawValue>", "to_raw_value"];
         assert!(!used.iter().any(|name| text.contains(name)), "{path}");
     }

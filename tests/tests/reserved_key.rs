@@ -59,7 +59,7 @@ async fn a_value_with_the_key_is_imported_checked_indexed_and_exported() {
     let (api, id) = (Api::new(&node.api, None), &node.id);
     let run = |line: &str| shown(&api, &format!("{line} --group {id}"));
     run("kv rules set m new.kind=='x' --wait");
-    run("kv index create m kind --wait");
+    run("kv index add m kind --wait");
     let values = Vec::from_iter(
         (0..)
             .zip(objects())
@@ -69,8 +69,8 @@ async fn a_value_with_the_key_is_imported_checked_indexed_and_exported() {
     std::fs::write(&file, values.join("\n")).expect("written");
     run(&format!("kv import m {file} --key id"));
     let folder = node.cluster.file("export");
-    shown(&api, &format!("export {id} {folder} --anchor {anchor}"));
-    run(&format!("kv import copy {folder}/maps/m.jsonl"));
+    run(&format!("kv export {folder}"));
+    run(&format!("kv import copy {folder}/values/m.jsonl"));
     for (n, value) in values.iter().enumerate() {
         assert_eq!(run(&format!("kv get m {n} --anchor {anchor}")).trim(), value);
         assert_eq!(run(&format!("kv get copy {n}")).trim(), value);

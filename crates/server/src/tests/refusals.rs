@@ -11,8 +11,7 @@ use axum::http::{Request, Uri, header};
 use quorate_crypto::hash::sha256;
 use quorate_node::config::Secret;
 use quorate_node::node::NodeKind;
-use quorate_node::tokens::TokenKey;
-use quorate_node::tokens::{Claims, Role};
+use quorate_node::tokens::{Claims, Role, TokenKey};
 use serde_json::{Map, Value, json};
 
 use super::TestNode;
