@@ -6,7 +6,7 @@ use quorate_tests::prelude::*;
 use super::{Setup, sink};
 use crate::services::source::succeeds;
 
-const MANUAL: &str = include_str!("../../../docs/apps/webhooks.md");
+const MANUAL: &str = include_str!("../../../docs/apps/streams.md");
 
 #[tokio::test]
 async fn no_post_or_value_stops_the_receiver_of_the_manual() {
