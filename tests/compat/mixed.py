@@ -6,8 +6,10 @@ Each release in turn founds these groups, at the last release's revision, and th
 
 1. A `poa` group. Both post and produce, and a consensus change keeps the revision.
 2. A consortium. The partners approve a rule, which binds both, and exchange and share small and large detached values.
-3. A `cft` group, with forwarded writes, a counter, a rule and shared entries.
-4. A long group, which the other joins with a state.
+3. A long group, which the other joins with a state.
+
+Only OLD founds a `cft` group that both can run. Each release in turn leads it, with forwarded writes, a counter, a
+rule and shared entries.
 
 Both releases must verify the proofs of both. All nodes listen on 127.0.0.1 alone.
 """
@@ -163,17 +165,28 @@ def consortium(founder, other):
     print(f"  a consortium with a rule and detached values has {same_blocks(nodes, group)} equal blocks", flush=True)
 
 
-def service(leader, follower):
-    group = changes.check_mixed(leader, follower)
-    leader.run("kv", "rules", "set", STOCK, "new >= 0", "--group", group, "--wait")
-    for number, node in enumerate((leader, follower)):
+def service(old, new):
+    group = changes.check_mixed(old, new)
+    old.run("kv", "rules", "set", STOCK, "new >= 0", "--group", group, "--wait")
+    write_at_each((old, new), group, "old")
+    old.run("member", "nominate", "--group", group)
+    successor = new.get(f"/api/v1/group/{group}/node/state")["node_id"]
+    members = f"/api/v1/group/{group}/node/members"
+    for node in (old, new):
+        until(lambda: [one["node_id"] for one in node.get(members)["nodes"] if one["leader"]] == [successor])
+    write_at_each((old, new), group, "new")
+    print("a cft group has the same offsets, counters and rules on both nodes, under either leader", flush=True)
+
+
+def write_at_each(nodes, group, leader):
+    for number, node in enumerate(nodes):
         check_rule(node, group)
         body = "\n".join(json.dumps({"ops": [{"op": "put", "map": "s", "key": key, "value": "v"}]}) for key in "abcde")
-        path, once = f"/api/v1/group/{group}/app/writes?share=true&wait=committed", {"Idempotency-Key": f"k{number}"}
+        path = f"/api/v1/group/{group}/app/writes?share=true&wait=committed"
+        once = {"Idempotency-Key": f"{leader}-{number}"}
         first, again = (node.call("POST", path, body.encode(), once)["writes"] for _ in range(2))
         assert all(write["status"] == "Committed" for write in first) and all(write["replayed"] for write in again)
         assert len({write["transaction_id"] for write in first}) == 1, first
-    print("  a cft group has the same offsets, counters and rules on both nodes", flush=True)
 
 
 def joins_with_a_state(owner, late):
@@ -199,8 +212,9 @@ def main(old_binary, new_binary):
         connect(old, new)
         for name, founder, other in (("OLD", old, new), ("NEW", new, old)):
             print(f"{name} founds:", flush=True)
-            for story in (default_group, consortium, service, joins_with_a_state):
+            for story in (default_group, consortium, joins_with_a_state):
                 story(founder, other)
+        service(old, new)
 
 
 if __name__ == "__main__":

@@ -133,12 +133,13 @@ class Operator:
     def upgrade(self) -> None:
         for group in self.blocks:
             assert self._revisions(group) == {RELEASED_REVISION}, "the update has changed a revision"
-        for group in self.owned:
+        assert self._revisions(self.service) == {0}, "the update has given the cft group a revision"
+        for group in (*self.owned, self.service):
             run(self.nodes[0], "quorate group upgrade GROUP", GROUP=group.id)
         proposal = run(self.nodes[0], "quorate group upgrade GROUP", GROUP=self.consortium.id)["proposal_id"]
         for node in self.nodes[-2:]:
             run(node, "quorate proposal approve GROUP ID", GROUP=self.consortium.id, ID=proposal)
-        until(lambda: all(self._revisions(group) == {NEWEST_REVISION} for group in self.blocks))
+        until(lambda: all(self._revisions(group) == {NEWEST_REVISION} for group in self.groups))
         check_rule(self.nodes[0], self.consortium.id)
 
     def _revisions(self, group: Group) -> set[int]:

@@ -185,6 +185,10 @@ class Cluster:
 
         until("the members of the cft group", look)
 
+    def upgrade_service(self) -> None:
+        (service,) = self.of_kind("cft")
+        until("the upgrade of the cft group", lambda: self.owner.run("group", "upgrade", service.group, "--wait"))
+
     def _backup(self, machine: Machine) -> Path:
         return self.lab.folder / f"{machine.name}.backup"
 

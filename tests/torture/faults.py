@@ -89,7 +89,7 @@ class Faults:
                 for ledger in self._cluster.of_kind("blocks"):
                     ledger.revision = NEWEST_REVISION
                 self._change()
-                self._repairs.append(self._consortium.upgrade)
+                self._repairs += [self._consortium.upgrade, self._cluster.upgrade_service]
             case "join" | "replacement" | "removal":
                 self._host_guest(fault.kind)
             case _:
