@@ -396,16 +396,6 @@ fn a_rule_of_a_lost_leader_goes_with_its_log_and_a_late_member_judges_alike() {
     play.put("b", "-3", committed(1_000));
     play.run(200);
 
-    // The group's part could not wait for the chain.
-    let write = MapWrite { map: "stock".into(), ..MapWrite::default() };
-    let writes = Some(MapWriteBatch { entries: vec![write] });
-    let parts = ["", "store"].map(|to| ParallelPart { title: to.into(), writes: writes.clone() });
-    let both = ParallelItem { parts: parts.into(), ..ParallelItem::default() };
-    let ticket = play.submit("b", &super::world::owner(), both, committed(1_000));
-    play.run(200);
-    let error = play.world.replies[&ticket].as_ref().expect_err("refused");
-    assert!(error.message.contains("send the parts one by one"), "{error:?}");
-
     play.set_rule("b", None);
     play.world.heal();
     play.run(4_000);
@@ -469,6 +459,7 @@ fn a_chain_judges_each_write_in_the_language_of_its_time() {
     play.put("a", "early", committed(1_000));
     play.run(1_500);
     assert_eq!(play.apples(0), "", "the function does not exist yet");
+    assert_eq!(play.ship("order", "1"), Err(Code::PreconditionFailed), "no write can wait yet");
     assert_eq!(play.world.upgrade(Revision::NEWEST), Ok(Status::Done));
     play.put("a", "late", committed(1_000));
     play.run(1_500);

@@ -63,16 +63,17 @@ impl World {
         assert_eq!(self.send_item(ParallelAction::Create, item), Ok(()));
     }
 
-    /// Adds to the bolts in these ledgers, by one trx.
-    fn add_in(&mut self, titles: &[&str], amount: i64) -> Result<(), Code> {
-        let entries = vec![MapWrite::add("records", b"bolts", amount)];
-        let writes = Some(MapWriteBatch { entries });
-        let parts = titles
-            .iter()
-            .map(|title| ParallelPart { title: (*title).into(), writes: writes.clone() });
+    /// Adds to the group's bolts, by a trx that also writes to the chain.
+    fn add_beside_chain(&mut self, amount: i64) -> Result<(), Code> {
+        let logged = MapWrite { map: "log".into(), ..MapWrite::default() };
+        let writes = [("", MapWrite::add("records", b"bolts", amount)), ("side", logged)];
+        let parts = writes.map(|(title, write)| ParallelPart {
+            title: title.into(),
+            writes: Some(MapWriteBatch { entries: vec![write] }),
+        });
         self.send_item(
             ParallelAction::Write,
-            ParallelItem { parts: parts.collect(), ..ParallelItem::default() },
+            ParallelItem { parts: parts.into(), ..ParallelItem::default() },
         )
     }
 }
@@ -108,9 +109,8 @@ fn every_way_to_write_is_judged_and_a_follower_names_rule_key_and_part() {
     assert_eq!(world.refusal("c", vec![add("bolts", -9), add("bolts", 4)]), None);
 
     world.found_chain();
-    assert_eq!(world.add_in(&["", "side"], -1), Err(Code::RefusedByRule));
     for (amount, outcome) in [(-1, Err(Code::RefusedByRule)), (7, Ok(()))] {
-        assert_eq!(world.add_in(&[""], amount), outcome);
+        assert_eq!(world.add_beside_chain(amount), outcome);
     }
     assert_eq!(world.value("c", "bolts").as_deref(), Some("7"));
 
