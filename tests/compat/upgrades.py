@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
-from urllib.parse import urlencode
 
 import ledgers
 from common import NO_RING, Node, difference, quorate, status, until
@@ -14,6 +13,8 @@ from harness.api import Failure, Refused
 from harness.node import NEWEST_REVISION
 
 MAP = "public:upgraded"
+RECORDS = "public:witness.records"
+"""A node overwrites this map while it witnesses other groups, whose upgrades it records."""
 
 
 def for_each(groups: Sequence[str], work: Callable[[str], object]) -> None:
@@ -60,8 +61,8 @@ def contents(node: Node, group: str) -> dict[str, dict[str, Any]]:
     """The values of all maps of users."""
     found: dict[str, dict[str, Any]] = {}
     path = f"/api/v1/group/{group}/app"
-    for name in (map["name"] for map in node.get(f"{path}/maps")["maps"] if not map["system"]):
-        page = node.get(f"{path}/kv/{name}?{urlencode({'limit': 1000})}")
+    for name in (map["name"] for map in node.get(f"{path}/maps")["maps"] if not map["system"] and map["name"] != RECORDS):
+        page = node.get(f"{path}/kv/{name}?limit=1000")
         if page.get("next"):
             raise Failure(f"the map {name} has more than one page")
         found[name] = {entry["key"]: entry.get("value") for entry in page["entries"]}
