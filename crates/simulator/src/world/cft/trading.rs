@@ -67,7 +67,7 @@ impl Trading {
             collector,
             holder: "sender.name",
             has_members: false,
-            has_library: false,
+            has_library: true,
             rules_map: RULES,
         });
         Self { model, deals: Vec::new(), open: BTreeMap::new(), followed: 0 }
