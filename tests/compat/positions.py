@@ -122,16 +122,19 @@ def ask_typescript(module: str, question: Question, program: str = TYPESCRIPT) -
     return json.loads(run.stdout)
 
 
-def differs(node: Node, ask: Callable[[Question], Any], question: Question, want: Any, folder: str) -> str | None:
+def differs(
+    node: Node, ask: Callable[[Question], Any], question: Question, want: Any, folder: str, is_upgraded: bool
+) -> str | None:
     """The same events from the beginning and after two stored positions, the same value, and the proof verifies."""
     events = want["events"]
     for done in (0, 1, len(events)):
         have = ask({**question, "seen": want["seen"], "after": events[done - 1][0] if done else None})
-        if "~" not in events[0][0]:
-            # Positions of releases before 0.4.0 end before the anchor.
-            have["events"] = [[position.partition("~")[0], *rest] for position, *rest in have["events"]]
-        if have["events"] != events[done:]:
-            return str(difference(events[done:], have["events"], f"after {done} events") or "an event comes twice")
+        found, rest = have["events"], events[done:]
+        # A position ends with the latest anchor, which an upgrade changes. Those before 0.4.0 have no anchor.
+        if is_upgraded or "~" not in events[0][0]:
+            found, rest = ([[position.partition("~")[0], *more] for position, *more in part] for part in (found, rest))
+        if found != rest:
+            return str(difference(rest, found, f"after {done} events") or "an event comes twice")
         if have["value"] != want["value"]:
             return "the value has changed"
     Path(folder, "client.value").write_text(json.dumps(want["proof"]))
@@ -157,11 +160,10 @@ def main(verb: str, binary: str, source: str, module: str = "") -> bool:
             until(lambda: node.get(f"/api/v1/group/{ids['cft']}/app/kv/public:stamps/k", raw=True))
             if "five" in ids:
                 batches.wait_ready(node, ids)
-            if verb == "check":
-                # The clients verify no reads in formats 1 to 4. Each stored position must outlast the upgrade.
-                upgrades.for_each(
-                    [groups[name] for name in stored if name != "firms"], partial(upgrades.upgrade, [node])
-                )
+            # The clients verify no reads in formats 1 to 4. One group of format 5 is upgraded, too.
+            names = [name for name in stored if name != "firms"]
+            upgraded = [name for name in names if name == "five-bft" or upgrades.has_old_format(node, groups[name])]
+            upgrades.for_each([groups[name] for name in upgraded], partial(upgrades.upgrade, [node]))
             for name, (map, key) in (KEYS | (FIVE if "five" in ids else {})).items():
                 trust = groups["about"][name]["anchor"] if name in ("five-bft", "solo") else seed_of(node, groups[name])
                 seed = stored.setdefault(name, {}).setdefault("seed", ids["seeds"].get(name, trust))
@@ -170,7 +172,7 @@ def main(verb: str, binary: str, source: str, module: str = "") -> bool:
                     try:
                         if verb == "make":
                             stored[name][language] = ask(question)
-                        elif found := differs(node, ask, question, stored[name][language], copy):
+                        elif found := differs(node, ask, question, stored[name][language], copy, name in upgraded):
                             faults.append(f"{language}, {name}: {found}")
                     except (quorate.QuorateError, NotYet) as error:
                         faults.append(f"{language}, {name}: {error}")

@@ -61,7 +61,9 @@ def contents(node: Node, group: str) -> dict[str, dict[str, Any]]:
     """The values of all maps of users."""
     found: dict[str, dict[str, Any]] = {}
     path = f"/api/v1/group/{group}/app"
-    for name in (map["name"] for map in node.get(f"{path}/maps")["maps"] if not map["system"] and map["name"] != RECORDS):
+    for name in (
+        map["name"] for map in node.get(f"{path}/maps")["maps"] if not map["system"] and map["name"] != RECORDS
+    ):
         page = node.get(f"{path}/kv/{name}?limit=1000")
         if page.get("next"):
             raise Failure(f"the map {name} has more than one page")
