@@ -1,5 +1,6 @@
 """Limits of what another node may send."""
 
+import hmac
 import struct
 import time
 import uuid
@@ -7,6 +8,7 @@ import uuid
 from harness.api import need, until
 from quorate.verify.hashes import hash_fields
 from quorate.verify.proto import field
+from quorate.verify.seed import read_seed
 from torture.light import Key
 
 from .capped import Case, at_once
@@ -43,6 +45,42 @@ class PeerCase(Case):
     def head(self, kind, size):
         return struct.pack(">HIB", 0, 17 + size, kind) + self.id
 
+    def item(self, peer, addresses=(), size=0, ahead=0):
+        """The frame with the presence item of a new member. Its addresses are of no kind that a node could dial."""
+        member, now = Key(), time.time_ns() // 10**6 + 1000 * ahead
+        digest = hash_fields("quorate.presence.v1", self.id, member.point, peer.id, now, len(addresses), *addresses)
+        item = field(1, self.id) + field(2, member.point) + field(3, peer.id)
+        item += b"".join(field(4, address) for address in addresses) + field(5, now) + field(6, member.sign(digest))
+        # A node heeds only peers that prove that they have the group's key.
+        item += field(9, hmac.digest(read_seed(self.group.seed).cipher, b"peer\0" + self.id + peer.id, "sha256"))
+        if size:
+            item += next(
+                pad for n in range(2, 6) if len(item + (pad := field(15, bytes(size - len(item) - n)))) == size
+            )
+        return member.text, self.head(PRESENCE, len(item)) + item
+
+    def members(self):
+        return {member["member"] for member in self.api.get("/api/v1/peers")["members"]}
+
+    def introduce(self, peer):
+        """Returns a stream of the peer once the node has admitted it to the group."""
+        member, frame = self.item(peer)
+        stream = self.packets(peer)
+        stream.send(frame)
+        until("the member", lambda: need(member in self.members(), "it is not known"))
+        return stream
+
+    def subscribe(self, peer, others):
+        """Subscribes to other topics and then to the group's, and publishes there, to see that all was read."""
+        before, topic = self.node.metric("pubsub_in_bytes_total"), f"user_channel_{self.group.id}".encode()
+        stream = peer.open("meshsub/1.1.0")
+        names = [*(str(n).encode() for n in range(others)), topic]
+        rpcs = [field(1, field(1, 1) + field(2, name)) for name in names]
+        rpcs.append(field(2, field(2, bytes(5) + LATER + uuid.uuid4().bytes) + field(4, topic)))
+        stream.send(b"".join(varint(len(rpc)) + rpc for rpc in rpcs))
+        self.reaches("pubsub_in_bytes_total", before + 1)
+        return stream, topic
+
     def assert_ends(self, stream):
         """The node may acknowledge what it has read before it closes the stream."""
         while acknowledgement := stream.read(8):
@@ -55,21 +93,6 @@ class PeerCase(Case):
 class Peers(PeerCase):
     def packet(self, size):
         return self.head(PACKET, size) + LATER.ljust(size, b"\0")
-
-    def item(self, peer, addresses=(), size=0, ahead=0):
-        """The frame with the presence item of a new member. Its addresses are of no kind that a node could dial."""
-        member, now = Key(), time.time_ns() // 10**6 + 1000 * ahead
-        digest = hash_fields("quorate.presence.v1", self.id, member.point, peer.id, now, len(addresses), *addresses)
-        item = field(1, self.id) + field(2, member.point) + field(3, peer.id)
-        item += b"".join(field(4, address) for address in addresses) + field(5, now) + field(6, member.sign(digest))
-        if size:
-            item += next(
-                pad for n in range(2, 6) if len(item + (pad := field(15, bytes(size - len(item) - n)))) == size
-            )
-        return member.text, self.head(PRESENCE, len(item)) + item
-
-    def members(self):
-        return {member["member"] for member in self.api.get("/api/v1/peers")["members"]}
 
     def assert_closes(self, stream, frame):
         before = self.node.metric(FAULTS)
@@ -170,26 +193,20 @@ class Peers(PeerCase):
         with self.assertRaises(ConnectionError):
             self.peer(peer.key).open("packets/3")
 
-    def subscribe(self, peer, others):
-        """Subscribes to other topics and then to the group's, and publishes there, to see that all was read."""
-        before, topic = self.node.metric("pubsub_in_bytes_total"), f"user_channel_{self.group.id}".encode()
-        stream = peer.open("meshsub/1.1.0")
-        names = [*(str(n).encode() for n in range(others)), topic]
-        rpcs = [field(1, field(1, 1) + field(2, name)) for name in names]
-        rpcs.append(field(2, field(2, bytes(5) + LATER + uuid.uuid4().bytes) + field(4, topic)))
-        stream.send(b"".join(varint(len(rpc)) + rpc for rpc in rpcs))
-        self.reaches("pubsub_in_bytes_total", before + 1)
-        return stream, topic
-
     @tries("wire.md", "| topics of a peer | 1000 |")
     def test_topics(self, limit):
         def subscribed():
             return self.api.get(f"{self.group.path}/status")["peers"]
 
+        def subscribe(topics):
+            peer = self.peer()
+            self.introduce(peer)
+            self.subscribe(peer, topics - 1)
+
         for count in (limit + 1, 10 * limit):
-            self.subscribe(self.peer(), count - 1)
+            subscribe(count)
         self.assertEqual(subscribed(), 0)
-        self.subscribe(self.peer(), limit - 1)
+        subscribe(limit)
         until("a peer of the group", lambda: need(subscribed() == 1, "there is none"))
 
     @tries("wire.md", "| gossip message | 1 MiB |")

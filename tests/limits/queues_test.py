@@ -58,7 +58,11 @@ class Queues(PeerCase):
 
     def send(self, frame, count):
         """Returns when the node has read all frames."""
-        before, stream = self.node.metric("rex_in_bytes_total"), self.packets(self.peer())
+        peer = self.peer()
+        stream = self.introduce(peer)
+        # A node connects anew to a peer that has members and no subscription.
+        self.subscribe(peer, 0)
+        before = self.node.metric("rex_in_bytes_total")
         step = max(1, 64 * KIB // len(frame))
         for sent in range(0, count, step):
             stream.send(frame * min(step, count - sent))
