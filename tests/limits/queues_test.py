@@ -56,12 +56,16 @@ class Queues(PeerCase):
             body += struct.pack(">I", len(trx)) + trx
         return self.frame(TRXS, body)
 
-    def send(self, frame, count):
-        """Returns when the node has read all frames."""
+    def member(self):
+        """The stream of packets of a new peer that the node serves."""
         peer = self.peer()
         stream = self.introduce(peer)
         # A node connects anew to a peer that has members and no subscription.
         self.subscribe(peer, 0)
+        return stream
+
+    def send(self, stream, frame, count):
+        """Returns when the node has read all frames."""
         before = self.node.metric("rex_in_bytes_total")
         step = max(1, 64 * KIB // len(frame))
         for sent in range(0, count, step):
@@ -71,8 +75,9 @@ class Queues(PeerCase):
     def takes(self, frame, count):
         """The queue of a group takes so many frames, and drops nine times as many more."""
         expected = self.node.metric(DROPPED) + 9 * count
+        stream = self.member()
         with self.hanging_disk():
-            self.send(frame, 10 * count)
+            self.send(stream, frame, 10 * count)
             self.reaches(DROPPED, expected)
             # The node itself queues a notice of the peer's connection.
             self.assertAlmostEqual(self.node.metric(DROPPED), expected, delta=2)
@@ -96,8 +101,8 @@ class Queues(PeerCase):
     def test_unchecked_transactions(self, size):
         # Small transactions take longest to check, and most memory afterwards.
         frame = self.trxs(256, 10)
-        self.send(frame, size // len(frame))
+        self.send(self.member(), frame, size // len(frame))
         self.assertEqual(self.node.metric(DROPPED), 0)
         with self.hanging_disk():
-            self.send(frame, 10 * size // len(frame))
+            self.send(self.member(), frame, 10 * size // len(frame))
             self.reaches(DROPPED, 1)
