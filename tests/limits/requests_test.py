@@ -114,8 +114,8 @@ class Fields(Case):
 
         self.bounded(limit, create, "invalid_request", *TOO_LARGE)
 
-    @tries("http.md", "`revision` (up to 3)")
-    @tries("http.md", "`block_format` (up to 5)")
+    @tries("http.md", "`revision` (3 to 4)")
+    @tries("http.md", "`block_format` (only 5)")
     @tries("http.md", "`app_key` (4 to 20 characters)")
     @tries("http.md", "`group_name` (2 to 100 characters)")
     def test_group(self, revision, block_format, app_key, name):
@@ -169,7 +169,7 @@ class Fields(Case):
         vote = {"action": "add", "member": group.key}
         self.bounded(limit, lambda n: self.api.post(f"{group.path}/committee", vote | {"weight": n}), "invalid_request")
 
-    @tries("http.md", "`block_format` ranges from the current format up to 5")
+    @tries("http.md", "`block_format` is the current format or 5")
     @tries("http.md", "at most 604,800,000 ms")
     @tries("http.md", "and at most 1,000,000, and `start_from_epoch` at most 2^53")
     def test_consensus_change(self, block_format, tick, count, epoch):

@@ -37,7 +37,8 @@
 //! | `conformance` | other projects' Raft scenarios and age files (`make test-conformance`) |
 //! | `consortium` | groups that several firms own: invitations, proposals, removals, quotas, and a partner that tries more |
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
-//! | `defaults` | the group that the obvious command makes, and that older groups keep their format |
+//! | `defaults` | the group that the obvious command makes |
+//! | `old_formats` | no new group is below revision 3, and block formats 1 to 4 are upgrade-only |
 //! | `selection` | each test and suite belongs to a tier, and each promise keeps a test in every run |
 //! | `disk` | the data directory: full, limited in size, and searched for secrets |
 //! | `documents` | the commands and files that documents name |
@@ -50,6 +51,7 @@ mod command;
 mod mock;
 mod net;
 mod observe;
+mod old_groups;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -72,6 +74,7 @@ pub mod prelude {
     pub use crate::mock::*;
     pub use crate::net::*;
     pub use crate::observe::*;
+    pub use crate::old_groups::*;
     pub use crate::{binary, path_from, root, run, utf8, vectors};
 }
 

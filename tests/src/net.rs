@@ -155,18 +155,7 @@ impl Net {
 
     /// A group with blocks that the first of these nodes creates and the others join.
     pub async fn group(&self, protocol: &str, name: &str, nodes: &[&str]) -> Group {
-        self.group_in(None, protocol, name, nodes).await
-    }
-
-    /// As [`Net::group`], in a named block format.
-    pub async fn group_in(
-        &self,
-        format: Option<u8>,
-        protocol: &str,
-        name: &str,
-        nodes: &[&str],
-    ) -> Group {
-        let group = Group::create_in(format, protocol, self.node(nodes[0]), name).await;
+        let group = Group::create_of(protocol, self.node(nodes[0]), name).await;
         let mut group = group.expect("a group");
         for node in &nodes[1..] {
             group.join(self.node(node)).await.expect("a node joins");

@@ -30,7 +30,7 @@ fn lose_and_restore(cluster: &mut Net, archive: &str) -> Value {
 #[ignore = "slow"]
 async fn the_only_producer_comes_back_with_its_ledger() {
     let (mut cluster, location) = archiving().await;
-    let group = cluster.group_in(Some(5), "poa", "archived", &["p1"]).await;
+    let group = cluster.group("poa", "archived", &["p1"]).await;
     let api = cluster.api("p1");
     let first = post_ordered(&group, &api, &note("in the archive")).await;
     let items = batches_ordered(&group, &api).await;

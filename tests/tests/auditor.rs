@@ -9,7 +9,7 @@ fn time_of(stamped: &Value) -> i64 {
 }
 
 #[tokio::test]
-async fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
+async fn proofs_show_the_post_or_the_act_and_both_times() {
     let mut cluster = peers(2).await;
     let (api, user) = (cluster.api("p1"), cluster.api("p2"));
     let file = cluster.file("proof.json");
@@ -33,8 +33,7 @@ async fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
         assert_eq!(report["block_time_exact"], made);
     }
 
-    let created =
-        object(&api, "group create --name secret --consensus bft --private --block-format 4");
+    let created = object(&api, "group create --name secret --consensus bft --private");
     let (id, seed) = (text(&created, "group_id"), text(&created, "seed"));
     let joined = object(&user, &format!("group join {seed}"));
     let verified = |line: String| {
@@ -44,17 +43,14 @@ async fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
     };
     shown(&user, &format!("announce {id} --as user --wait"));
     shown(&api, &format!("block get {id} 1 --bundle {file}"));
-    let announced = &object(&api, &format!("verify block {file}"))["transactions"][0]["payload"];
+    let announced =
+        &object(&api, &format!("verify block {file} --seed {seed}"))["transactions"][0]["payload"];
     assert_eq!([text(announced, "Action"), text(announced, "Type")], ["ADD", "AS_USER"]);
-    for (action, users) in [("add", 1), ("remove", 0)] {
+    for action in ["add", "remove"] {
         let key = text(&joined, "user_pubkey");
         let human = verified(format!("group user {action} {id} {key} --wait"));
         assert!(human.contains("USER") && human.contains(key), "{human}");
         assert!(human.contains(&format!(r#""Action":"{}""#, action.to_uppercase())), "{human}");
-        let human = verified(format!("trx post {id} {{\"salary\":1}} --wait"));
-        let owner = format!("readers: the owner {}", text(&joined, "owner_pubkey"));
-        assert!(human.contains(&owner) && !human.contains("salary"), "{human}");
-        assert!(human.contains(&format!("approved then ({users})")), "{human}");
     }
     cluster.stop().await;
 }

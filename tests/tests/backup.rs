@@ -100,7 +100,7 @@ async fn a_backup_of_the_running_only_producer_waits_for_its_operator() {
 #[ignore = "slow"]
 async fn a_group_of_one_node_comes_back_with_its_ledger() {
     let mut cluster = peers(1).await;
-    let group = cluster.group_in(Some(5), "poa", "alone", &["p1"]).await;
+    let group = cluster.group("poa", "alone", &["p1"]).await;
     let items = batches_ordered(&group, &group.owner().api).await;
     let first = post(&group, "p1", "nobody else has it").await;
     ordered(&group, std::slice::from_ref(&first)).await;

@@ -61,27 +61,25 @@ fn a_request_is_posted_once_at_whatever_time_it_is_repeated() {
         let mut net = peers(2).await;
         let (producer, api) = (net.api("p1"), net.api("p2"));
         // The first takes two batches.
-        let cases = [("5", 40, 8000), ("5 --private", 3, 0), ("4", 70, 0), ("3", 3, 0)];
+        let cases = [("bft", 40, 8000), ("bft --private", 3, 0)];
         let mut groups = Vec::new();
-        for (format, count, padding) in cases {
-            let line = format!("group create --name bulk --consensus bft --block-format {format}");
+        for (flags, count, padding) in cases {
+            let line = format!("group create --name bulk --consensus {flags}");
             let made = object(&producer, &line);
             object(&api, &format!("group join {}", text(&made, "seed")));
             let id = text(&made, "group_id").to_owned();
             status_when(&api, &id, "it has joined", |status| status["ready"] == true).await;
-            groups.push((id, numbered(count, padding), format.starts_with('5')));
+            groups.push((id, numbered(count, padding)));
         }
         net.stop_node("p1").await;
         let mut sent = Vec::new();
-        for (group, posts, has_batches) in &groups {
+        for (group, posts) in &groups {
             let first = api.post_all(group, posts, Some("key")).await.expect("accepted");
-            assert!(
-                !first.replayed && first.trx_ids.iter().all(|id| id.is_reserved() == *has_batches)
-            );
+            assert!(!first.replayed && first.trx_ids.iter().all(TrxId::is_reserved));
             sent.push(first.trx_ids);
         }
         let repeat = async |api: Api| {
-            for ((group, posts, _), ids) in groups.iter().zip(&sent) {
+            for ((group, posts), ids) in groups.iter().zip(&sent) {
                 let again = api.post_all(group, posts, Some("key")).await.expect("a repetition");
                 assert_eq!((again.replayed, &again.trx_ids), (true, ids));
                 let changed = [&posts[..posts.len() - 1], &["{}".to_owned()]].concat();
@@ -96,14 +94,11 @@ fn a_request_is_posted_once_at_whatever_time_it_is_repeated() {
         repeat(net.api("p2")).await;
         net.restart("p1").await;
         let api = net.api("p2");
-        for ((group, posts, _), ids) in groups.iter().zip(&sent) {
+        for ((group, posts), ids) in groups.iter().zip(&sent) {
             let expected = BTreeMap::from_iter(ids.iter().map(TrxId::to_string).zip(posts.clone()));
             let found = ledger(&api, group).await;
             assert_eq!((found.len(), BTreeMap::from_iter(found)), (posts.len(), expected));
         }
-        // In the new format the same lines would be a batch with other ids.
-        object(&net.api("p1"), &format!("group upgrade {}", groups[2].0));
-        status_when(&api, &groups[2].0, "format 5", |status| status["block_format"] == 5).await;
         repeat(api).await;
     });
 }
@@ -113,7 +108,7 @@ fn one_wrong_line_refuses_the_request_and_a_stream_takes_posts_too() {
     run(async {
         let net = peers_with(1, &[("ledger.batch_signatures", "true")]).await;
         let api = net.api("p1");
-        let group = group_of(&api, "--consensus bft --block-format 5").await;
+        let group = group_of(&api, "--consensus bft").await;
         let send = async |path: &str, body: &str| {
             api.call(Method::POST, &format!("/api/v1/group/{group}/{path}"), body.into(), &[]).await
         };
@@ -180,7 +175,7 @@ fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
         let net = peers(1).await;
         let api = net.api("p1");
         let line = |op: Value| json!({ "ops": [op] }).to_string();
-        for flags in ["bft", "bft --private", "bft --block-format 4", "cft"] {
+        for flags in ["bft", "bft --private", "cft"] {
             let group = group_of(&api, &format!("--consensus {flags}")).await;
             let (kv, has_batches) =
                 (KvApi::new(api.clone(), Some(&group)), matches!(flags, "bft" | "bft --private"));
@@ -189,8 +184,7 @@ fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
                 |key: &str| line(json!({ "op": "put", "map": MAP, "key": key, "value": "v" }));
             let add = line(json!({ "op": "add", "map": "public:n", "key": "n", "amount": 5 }));
             let stale = json!({ "op": "cas", "map": "public:n", "key": "k", "expected": "x", "value": "y" });
-            let lines =
-                [put("a"), line(stale), if flags.ends_with('4') { put("b") } else { add.clone() }];
+            let lines = [put("a"), line(stale), add.clone()];
             let outline = |answers: Vec<WrittenLine>| {
                 let committed = |it: &WrittenLine| {
                     it.transaction_id.clone().filter(|_| it.status == Some(TxStatus::Committed))
@@ -247,13 +241,11 @@ fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
             let value =
                 async |map, key| kv.read(map, key, None).await.expect("a read").map(|it| it.body);
             assert_eq!((value(MAP, "a").await, value(MAP, "c").await), (Some(b"v".to_vec()), None));
-            if !flags.ends_with('4') {
-                assert_eq!(
-                    value("public:n", "n").await,
-                    Some((5 * adds).to_string().into_bytes()),
-                    "{flags}"
-                );
-            }
+            assert_eq!(
+                value("public:n", "n").await,
+                Some((5 * adds).to_string().into_bytes()),
+                "{flags}"
+            );
         }
     });
 }
@@ -264,7 +256,7 @@ fn a_repetition_sends_the_batches_that_the_node_lacks() {
     run(async {
         let net = peers(1).await;
         let api = net.api("p1");
-        let group = group_of(&api, "--consensus bft --block-format 5").await;
+        let group = group_of(&api, "--consensus bft").await;
         let second_batch = |ids: &[TrxId]| {
             (1..ids.len()).find(|at| ids[*at] != ids[0].item(*at as u16)).expect("two batches")
         };
@@ -309,7 +301,7 @@ fn a_reused_key_writes_only_if_the_new_list_contains_every_accepted_line() {
     run(async {
         let net = peers(1).await;
         let api = net.api("p1");
-        for flags in ["bft", "poa --block-format 4", "cft"] {
+        for flags in ["bft", "poa", "cft"] {
             let group = group_of(&api, &format!("--consensus {flags}")).await;
             let kv = KvApi::new(api.clone(), Some(&group));
             // Each letter is a line that puts this key, and each `-` is a line that is refused for its long key.
@@ -352,7 +344,7 @@ fn a_reused_key_writes_only_if_the_new_list_contains_every_accepted_line() {
             assert_eq!(send("none", "g").await, "w", "{flags}");
             if flags != "cft" {
                 let posted = api.post_all(&group, &["{}"], Some("other")).await;
-                assert_eq!(posted.is_ok(), flags == "bft", "{posted:?}");
+                assert!(posted.is_ok(), "{posted:?}");
             }
         }
     });
@@ -363,7 +355,7 @@ fn concurrent_lists_with_one_key_never_write_two_lines_at_one_position() {
     run(async {
         let net = peers(1).await;
         let api = net.api("p1");
-        for flags in ["bft", "bft --block-format 4", "poa --block-format 4 --private", "cft"] {
+        for flags in ["bft", "poa --private", "cft"] {
             let group = group_of(&api, &format!("--consensus {flags}")).await;
             let kv = KvApi::new(api.clone(), Some(&group));
             // Returns whether each line was written. Its answer must agree with the map.
@@ -406,7 +398,7 @@ fn after_a_failed_disk_write_each_line_reports_its_own_transaction() {
         let wrapper = ["sh", "-c", "trap '' XFSZ && exec \"$0\" \"$@\""].map(str::to_owned);
         net.add_wrapped("p1", Role::Producer, &wrapper).await;
         let api = net.api("p1");
-        let group = group_of(&api, "--consensus bft --block-format 4").await;
+        let group = group_of(&api, "--consensus bft").await;
         let kv = KvApi::new(api, Some(&group));
         let lines = ["a", "b"].map(|key| {
             json!({ "ops": [{ "op": "put", "map": MAP, "key": key, "value": "v" }] }).to_string()
@@ -426,7 +418,12 @@ fn after_a_failed_disk_write_each_line_reports_its_own_transaction() {
             for answer in answers {
                 let id = answer.transaction_id.expect("the outcome is open");
                 let message = answer.error.expect("the disk has failed").body.message;
-                assert!(message.ends_with(&format!("as transaction {id}")), "{attempt}: {message}");
+                let (batch, _) =
+                    TrxId::from_canonical(&id).and_then(|id| id.in_batch()).expect("an item");
+                assert!(
+                    message.ends_with(&format!("as transaction {batch}")),
+                    "{attempt}: {message}"
+                );
             }
         }
         prlimit(Some(pid), Resource::Fsize, usual).expect("the usual limit");

@@ -123,15 +123,14 @@ fn assert_written_since(change: &Value, began_ms: u128) {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn blocks_of_every_format_tell_each_write_also_when_it_is_overwritten() {
+async fn blocks_tell_each_write_also_when_it_is_overwritten() {
     let (mut cluster, began) = (network(), now_ms());
     cluster.start(1, 1).await.expect("the network starts");
     let owner = cluster.node("p1");
     let mut histories = Vec::new();
     for group in [
-        Group::create_in(Some(1), "poa", owner, "first format").await,
-        Group::create_in(Some(3), "bft", owner, "third format").await,
-        Group::create_of("bft", owner, "newest format").await,
+        Group::create_of("poa", owner, "without a leader").await,
+        Group::create_of("bft", owner, "with a leader").await,
     ] {
         let mut group = group.expect("a group");
         group.join(cluster.node("u1")).await.expect("it joins");

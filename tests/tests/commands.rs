@@ -105,7 +105,7 @@ struct Fixture {
 
 async fn world() -> Fixture {
     let cluster = bootstrapped(1, 1).await;
-    let group = cluster.group_in(Some(4), "poa", "commands", &["p1", "u1"]).await;
+    let group = cluster.group("poa", "commands", &["p1", "u1"]).await;
     group.produce(&["p1", "u1"]).await.expect("two producers");
     let user = &group.member("u1").api;
     let trx = post_ordered(&group, user, &note("hello")).await;
@@ -154,8 +154,9 @@ async fn what_a_node_gives_away_is_verified_offline_and_tampering_is_found() {
     {
         let (code, value) = outcome(&["verify", kind, file, "--seed", &seed]);
         assert_eq!((code, &value["ok"]), (0, &json!(true)), "{kind}: {value}");
+        // In format 5 only the seed opens the view chain.
         let (code, value) = outcome(&["verify", kind, file]);
-        assert_eq!((code, &value["ok"]), (0, &json!(true)), "{kind}: {value}");
+        assert_eq!(code, if kind == "chain" { 2 } else { 0 }, "{kind}: {value}");
     }
     let example = vectors();
     let other = example["seed_url"]["input"].as_str().expect("a seed");
@@ -165,10 +166,9 @@ async fn what_a_node_gives_away_is_verified_offline_and_tampering_is_found() {
     }
     let (_, value) = outcome(&["verify", "chain", &bundle, "--seed", &seed]);
     assert_eq!(value["views"].as_array().map(Vec::len), Some(2));
-    tampered("block", Path::new(&bundle), "block", &seed);
-    tampered("block", Path::new(&bundle), "certificate", &seed);
-    tampered("receipt", Path::new(&receipt), "receipt", &seed);
-    tampered("chain", Path::new(&bundle), "views", &seed);
+    tampered("block", Path::new(&bundle), "proof", &seed);
+    tampered("block", Path::new(&bundle), "sealed_block", &seed);
+    tampered("receipt", Path::new(&receipt), "proof", &seed);
 }
 
 #[tokio::test]

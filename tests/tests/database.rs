@@ -10,6 +10,7 @@ mod upgrade;
 
 use futures::{SinkExt as _, StreamExt as _};
 use quorate_cli::cluster::GroupNode;
+use quorate_ledger::chain::group::Encryption;
 use quorate_tests::prelude::*;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 
@@ -62,6 +63,14 @@ impl Database {
         for user in 1..=users {
             group.join(cluster.node(&format!("u{user}"))).await.expect("it joins");
         }
+        Self { cluster, group, http: reqwest::Client::new() }
+    }
+
+    /// A group that `p1` has created and filled in block format 4.
+    async fn of_format_4(encryption: Encryption, fill: impl FnOnce(&mut OldLedger)) -> Self {
+        let mut cluster = bootstrapped(1, 0).await;
+        let group =
+            cluster.old_group("p1", OldGroup { encryption, ..OldGroup::of_format(4) }, fill).await;
         Self { cluster, group, http: reqwest::Client::new() }
     }
 

@@ -1,6 +1,5 @@
-//! The group that a user gets who names no format, and the groups that were there before.
+//! The group that a user gets who names no format.
 
-use quorate_cli::output::text;
 use quorate_tests::prelude::*;
 
 fn format_of(api: &Api, group: &str) -> Value {
@@ -33,24 +32,5 @@ async fn the_obvious_command_makes_a_group_with_rules_and_proofs_for_strangers()
         shown(&api, &format!("kv put notes a hello --group {group}"));
         assert_eq!(format_of(&api, &group), 5, "by HTTP");
     }
-    net.stop().await;
-}
-
-#[tokio::test]
-async fn only_an_upgrade_raises_a_group_of_format_4() {
-    let mut net = peers(2).await;
-    let api = net.api("p1");
-    let group = net.group_in(Some(4), "poa", "old", &["p1", "p2"]).await;
-    let written = || {
-        let block = object(&api, "kv put notes a hello --group old")["block"].clone();
-        assert!(block.is_u64());
-        format_of(&api, "old")
-    };
-    group.produce(&["p1", "p2"]).await.expect("both produce");
-    assert_eq!(written(), 4, "after a change of the producers");
-    shown(&api, "consensus change old --protocol bft --wait");
-    assert_eq!(written(), 4, "after a change of the protocol");
-    let upgraded = object(&api, "group upgrade old");
-    assert_eq!((text(&upgraded, "group_id"), written()), (&*group.id, json!(5)), "{upgraded}");
     net.stop().await;
 }

@@ -13,8 +13,8 @@ fn example(name: &str, arguments: &[&str]) -> Option<String> {
 async fn a_client_writes_a_value_whose_proof_holds_without_the_node() {
     let mut cluster = peers(1).await;
     let (node, file) = (cluster.node("p1"), cluster.dir().join("order.json"));
-    let group = Group::create_in(Some(5), "bft", node, "orders").await.expect("a group");
-    let other = Group::create_in(Some(5), "bft", node, "other").await.expect("a group");
+    let group = Group::create_of("bft", node, "orders").await.expect("a group");
+    let other = Group::create_of("bft", node, "other").await.expect("a group");
     let file = file.to_str().expect("a path in UTF-8");
     let said = example("verifying_client", &[node.api().url(), &group.seed, file]);
     // Block 1 gives the new group a state root, by which the signer proves that the map is not detached.

@@ -51,7 +51,7 @@ struct Ledger {
 impl Ledger {
     async fn new(net: &Net, is_private: bool) -> Self {
         let flag = if is_private { " --private" } else { "" };
-        let line = format!("group create --name items --consensus bft --block-format 5{flag}");
+        let line = format!("group create --name items --consensus bft{flag}");
         let made = object(&net.api("p1"), &line);
         let [id, seed] = ["group_id", "seed"].map(|name| text(&made, name).to_owned());
         object(&net.api("p2"), &format!("group join {seed}"));

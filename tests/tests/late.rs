@@ -22,8 +22,7 @@ async fn a_node_joins_with_a_state_and_another_removes_old_blocks() {
     let archive = cluster.file("archive");
     cluster.set_settings(&[("archive.to", &archive)]);
     cluster.start(1, 2).await.expect("the network starts");
-    let group =
-        Group::create_in(Some(3), "bft", cluster.node("p1"), "long").await.expect("a group");
+    let group = Group::create_of("bft", cluster.node("p1"), "long").await.expect("a group");
     let api = cluster.url("p1");
     // A file of blocks is removed as a whole, and has 4 MiB.
     let text = "x".repeat(20_000);
@@ -41,8 +40,6 @@ async fn a_node_joins_with_a_state_and_another_removes_old_blocks() {
     reaches(&cluster, "u1", &group, "head", BLOCKS).await;
     let first = status(&cluster, "u1", &group, "first").await;
     assert!(first > 1, "it begins with a state");
-    let refused = quorate(&["announce", &group.id, "--as", "producer", "--api", &late]);
-    assert!(!refused.status.success(), "it cannot be a producer");
     cluster.api("u1").post_content(&group.id, &json!({ "n": "late" })).await.expect("it posts");
     reaches(&cluster, "u1", &group, "head", BLOCKS + 1).await;
 
@@ -103,15 +100,7 @@ async fn a_node_joins_with_a_state_and_another_removes_old_blocks() {
     cluster.api("p1").post_content(&group.id, &last).await.expect("it posts");
     reaches(&cluster, "u2", &group, "head", head + 1).await;
 
-    // With format 4 the node that has begun with a state can order.
-    for changed in [true, false] {
-        let upgraded = told(&["group", "upgrade", &group.id, "--block-format", "4", "--api", &api]);
-        assert_eq!(
-            upgraded,
-            json!({ "group_id": group.id, "block_format": 4, "revision": 0, "changed": changed })
-        );
-    }
-    reaches(&cluster, "u1", &group, "block_format", 4).await;
+    // The node that has begun with a state can order.
     super::checkpoints::add_producer(&cluster, "u1", &group).await;
     cluster.stop().await;
 }

@@ -1,6 +1,7 @@
 //! Groups under load: batch signatures, blocks for followers, and all producers killed at once.
 
 use futures::future::try_join_all;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_tests::prelude::*;
 
 #[tokio::test]
@@ -9,7 +10,7 @@ async fn only_a_node_with_the_setting_signs_posts_together() {
     let mut cluster = bootstrapped(1, 0).await;
     cluster.set_settings(&[("ledger.batch_signatures", "true")]);
     cluster.add("u1", Role::User).await;
-    let group = cluster.group_in(Some(4), "poa", "load", &["p1", "u1"]).await;
+    let group = cluster.group("poa", "load", &["p1", "u1"]).await;
     let (follower, receipt) = (&group.member("u1").api, cluster.dir().join("receipt.json"));
     let receipt = receipt.to_str().expect("UTF-8");
     let path = format!("/api/v1/group/{}/content", group.id);
@@ -23,7 +24,8 @@ async fn only_a_node_with_the_setting_signs_posts_together() {
         let mut batched = None;
         for id in &ids {
             let trx = follower.trx(&group.id, id).await.expect("an answer").expect("the trx");
-            batched = batched.or(trx.trx.shares_signature().then_some(id));
+            let is_item = TrxId::from_canonical(id).is_some_and(|id| id.is_reserved());
+            batched = batched.or((is_item || trx.trx.shares_signature()).then_some(id));
         }
         assert_eq!(batched.is_some(), batches, "{name}");
         let id = batched.unwrap_or(&ids[0]);

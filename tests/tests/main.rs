@@ -36,6 +36,7 @@ mod load;
 mod members;
 mod memory;
 mod names;
+mod old_formats;
 mod operations;
 mod parallel;
 mod past;

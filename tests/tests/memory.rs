@@ -38,13 +38,13 @@ async fn reason(api: &Api, group: &str) -> String {
     found[0]["reason"].as_str().expect("a reason").to_owned()
 }
 
-async fn a_group_outgrows_its_node(protocol: &str, format: Option<u8>) {
+async fn a_group_outgrows_its_node(protocol: &str) {
     let mut cluster = peers_with(2, &SMALL).await;
     let api = cluster.api("p1");
     let other = cluster.group("bft", "other", &["p1"]).await.id;
     let large = match protocol {
         "cft" => CftGroup::create(cluster.node("p1"), "large").await.expect("a service").id,
-        _ => cluster.group_in(format, protocol, "large", &["p1"]).await.id,
+        _ => cluster.group(protocol, "large", &["p1"]).await.id,
     };
     let share = format!("quorate_state_memory_bytes{{group=\"{large}\"}}");
     let room = gauge(&api, "quorate_memory_for_states_bytes").await.expect("a limit");
@@ -92,19 +92,19 @@ async fn a_group_outgrows_its_node(protocol: &str, format: Option<u8>) {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_poa_group_outgrows_its_node() {
-    a_group_outgrows_its_node("poa", Some(4)).await;
+    a_group_outgrows_its_node("poa").await;
 }
 
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_bft_group_outgrows_its_node() {
-    a_group_outgrows_its_node("bft", Some(5)).await;
+    a_group_outgrows_its_node("bft").await;
 }
 
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_cft_group_outgrows_its_node() {
-    a_group_outgrows_its_node("cft", None).await;
+    a_group_outgrows_its_node("cft").await;
 }
 
 #[tokio::test]

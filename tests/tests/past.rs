@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::calls::kv::{KeyRange, WriteOptions};
 use quorate_client::{At, KvApi};
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_tests::prelude::*;
 
 use crate::consortium::firms::field;
@@ -14,15 +15,42 @@ type Map = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 const KEYS: [&str; 5] = ["", "a", "a\0", "b", "c"];
 
+/// The map, key and value of each write of step `n`. `None` deletes the key.
+fn writes_of(n: usize) -> Vec<(&'static str, &'static str, Option<String>)> {
+    let write = |(place, key): (usize, &'static str)| match (n * (place + 2) + n / 3 + place) % 4 {
+        0 => Some(("m", key, None)),
+        1 => None,
+        _ => Some(("m", key, Some(format!("{n}{key}")))),
+    };
+    let other = ("other", "a", Some("x".to_owned()));
+    KEYS.into_iter().enumerate().filter_map(write).chain([other]).collect()
+}
+
+/// Makes the first steps in a ledger of an old format. Returns the block of each, and the map after it.
+fn old_steps(ledger: &mut OldLedger, count: usize) -> Vec<(u64, Map)> {
+    let mut map = Map::new();
+    let step = |n| {
+        let writes = writes_of(n);
+        let writes =
+            Vec::from_iter(writes.iter().map(|(map, key, value)| (*map, *key, value.as_deref())));
+        ledger.send(ledger.sign(TrxType::MapWrite, &ledger.payload(&writes), None));
+        for (_, key, value) in writes.into_iter().filter(|write| write.0 == "m") {
+            match value {
+                Some(value) => map.insert(key.into(), Some(value.into())),
+                None => map.remove(key.as_bytes()),
+            };
+        }
+        (ledger.head(), map.clone())
+    };
+    (0..count).map(step).collect()
+}
+
 /// Puts and deletes some keys in one transaction. Returns its block or seqno, and the map after it.
 async fn step(kv: &KvApi, n: usize) -> (u64, Map) {
-    let op = |(place, key): (usize, &&str)| match (n * (place + 2) + n / 3 + place) % 4 {
-        0 => Some(json!({ "op": "delete", "map": "m", "key": key })),
-        1 => None,
-        _ => Some(json!({ "op": "put", "map": "m", "key": key, "value": format!("{n}{key}") })),
-    };
-    let mut ops = Vec::from_iter(KEYS.iter().enumerate().filter_map(op));
-    ops.push(json!({ "op": "put", "map": "other", "key": "a", "value": "x" }));
+    let ops = Vec::from_iter(writes_of(n).into_iter().map(|(map, key, value)| match value {
+        Some(value) => json!({ "op": "put", "map": map, "key": key, "value": value }),
+        None => json!({ "op": "delete", "map": map, "key": key }),
+    }));
     let written = kv.batch(&ops, &WriteOptions::default()).await.expect("a write");
     let seqno = || written.transaction_id.split_once('.')?.1.parse().ok();
     let listed = kv.list("m", KeyRange::default(), 9, None).await.expect("a list");
@@ -56,19 +84,17 @@ async fn compare(kv: &KvApi, states: &[(u64, Map)]) {
 #[tokio::test]
 async fn each_block_has_what_was_read_after_it() {
     let mut net = peers(1).await;
-    let (api, blocks, service) = (
-        net.api("p1"),
-        net.group_in(Some(4), "bft", "old", &["p1"]).await.id,
-        net.service("raft").await.id,
-    );
-    for id in [&blocks, &service] {
-        let (kv, mut states) = (KvApi::new(api.clone(), Some(id)), Vec::new());
-        for n in 0..12 {
+    let mut old_states = Vec::new();
+    let old =
+        net.old_group("p1", OldGroup::of_format(4), |ledger| old_states = old_steps(ledger, 6));
+    let blocks = old.await.id;
+    let (api, service) = (net.api("p1"), net.service("raft").await.id);
+    compare(&KvApi::new(api.clone(), Some(&blocks)), &old_states).await;
+    shown(&api, &format!("group upgrade {blocks}"));
+    for (id, mut states) in [(&blocks, old_states), (&service, Vec::new())] {
+        let kv = KvApi::new(api.clone(), Some(id));
+        for n in states.len()..12 {
             states.push(step(&kv, n).await);
-            if n == 5 && *id == blocks {
-                compare(&kv, &states).await;
-                shown(&api, &format!("group upgrade {id}"));
-            }
         }
         compare(&kv, &states).await;
 

@@ -25,7 +25,7 @@ fn fed(api: &Api, line: &str, input: &[u8]) -> Output {
 async fn commands_take_what_others_print_in_each_encoding_from_files_and_pipes() {
     let mut net = peers(1).await;
     let (api, file, proof) = (net.api("p1"), net.file("given"), net.file("proof.json"));
-    let created = shown(&api, "group create --name shop --consensus bft --block-format 5");
+    let created = shown(&api, "group create --name shop --consensus bft");
     shown(&api, "kv put m k v");
     shown(&api, &format!("kv get m k --prove {proof}"));
     let anchor = shown(&api, "group anchor");
@@ -83,7 +83,7 @@ async fn commands_take_what_others_print_in_each_encoding_from_files_and_pipes()
 async fn each_printed_time_of_a_block_selects_that_block() {
     let mut net = peers(1).await;
     let (api, proof) = (net.api("p1"), net.file("proof.json"));
-    shown(&api, "group create --name shop --consensus bft --block-format 5");
+    shown(&api, "group create --name shop --consensus bft");
     let anchor = format!("--anchor {}", shown(&api, "group anchor").trim());
     shown(&api, "kv put m k before");
     let block = object(&api, "kv put m k then")["block"].clone();

@@ -37,7 +37,7 @@ async fn copy_through_crashes(
     copied: impl AsyncFn(&str) -> Vec<String>,
 ) {
     let mut cluster = bootstrapped(1, 0).await;
-    let group = cluster.group_in(Some(5), "poa", "copied", &["p1"]).await;
+    let group = cluster.group("poa", "copied", &["p1"]).await;
     let api = cluster.url("p1");
     let copy = || start(Command::new(binary()).args(sink).arg(&group.id).args(["--api", &api]));
     let (mut server, mut copying) = (serve().await, copy());
@@ -301,14 +301,13 @@ fn free_port() -> String {
 /// certificates are of another authority. `sink` is the command without `--ca`, `again` the option for a second copy.
 async fn copy_encrypted(place: &Path, sink: &[&str], again: [&str; 2], refused: &[&str]) {
     let mut cluster = bootstrapped(1, 0).await;
-    let group = cluster.group_in(Some(4), "poa", "encrypted", &["p1"]).await;
+    let group = cluster.group("poa", "encrypted", &["p1"]).await;
     let api = cluster.url("p1");
     for number in 0..3 {
         let post = serde_json::json!({ "n": number });
-        cluster.api("p1").post_content(&group.id, &post).await.expect("posted");
+        post_ordered(&group, &cluster.api("p1"), &post).await;
     }
-    wait_for("the posts are in blocks", async || offsets(&api, &group.id), |all| all.len() == 3)
-        .await;
+    let copied = format!("copied {} events", offsets(&api, &group.id).len());
     let copy = |sink: &[&str], authority: &str| {
         let ca = place.join(authority);
         let ca = ca.to_str().expect("a text");
@@ -317,7 +316,7 @@ async fn copy_encrypted(place: &Path, sink: &[&str], again: [&str; 2], refused: 
     // The command waits until the server is there.
     for sink in [sink, &[sink, &again].concat()] {
         let output = copy(sink, "ca.pem");
-        assert!(output.printed().contains("copied 3 events"), "{output:?}");
+        assert!(output.printed().contains(&copied), "{output:?}");
     }
     let output = copy(sink, "other.pem");
     assert!(!output.status.success(), "another authority: {output:?}");

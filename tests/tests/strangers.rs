@@ -21,8 +21,7 @@ use quorate_tests::prelude::*;
 
 /// A `bft` group of format 5 that the first of these nodes owns and orders.
 async fn group_of(net: &Net, nodes: &[&str]) -> Group {
-    let mut group =
-        Group::create_in(Some(5), "bft", net.node(nodes[0]), "trade").await.expect("a group");
+    let mut group = Group::create_of("bft", net.node(nodes[0]), "trade").await.expect("a group");
     for node in &nodes[1..] {
         group.join(net.node(node)).await.expect("a node joins");
     }
@@ -146,17 +145,20 @@ async fn an_application_writes_under_its_own_key_and_no_other_can_use_its_name()
 #[tokio::test]
 async fn groups_of_every_kind_have_anchors_and_their_seeds_carry_them() {
     let mut net = peers(1).await;
+    let first = net.old_group("p1", OldGroup::of_format(1), |_| {}).await;
+    let fourth = net.old_group("p1", OldGroup::of_format(4), |_| {}).await;
+    let service = net.service("anchored").await;
+    let newest = net.group("poa", "anchored", &["p1"]).await;
     let api = net.api("p1");
-    for (flags, format, kind) in [
-        ("poa --block-format 1", json!(1), 1),
-        ("bft --block-format 4", json!(4), 1),
-        ("cft", Value::Null, 2),
-        ("poa", json!(5), 3),
+    for (id, seed, format, kind) in [
+        (first.id, first.seed, json!(1), 1),
+        (fourth.id, fourth.seed, json!(4), 1),
+        (service.id, service.seed, Value::Null, 2),
+        (newest.id, newest.seed, json!(5), 3),
     ] {
-        let made = object(&api, &format!("group create --name anchored --consensus {flags}"));
-        let found = object(&api, &format!("group anchor {}", text(&made, "group_id")));
+        let found = object(&api, &format!("group anchor {id}"));
         assert_eq!((&found["format"], &found["producers"]), (&format, &json!(1)), "{found}");
-        let anchor = Seed::parse(text(&made, "seed")).expect("a seed").anchor.expect("an anchor");
+        let anchor = Seed::parse(&seed).expect("a seed").anchor.expect("an anchor");
         assert_eq!(
             (anchor.kind as u8, anchor.group.to_string().into()),
             (kind, found["group_id"].clone())

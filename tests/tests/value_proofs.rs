@@ -47,9 +47,8 @@ async fn a_receipt_of_a_node_proves_only_what_its_own_transaction_has_written() 
     let mut cluster = peers(1).await;
     let path = cluster.file("receipt.json");
     let at = |line: &str| cluster.try_at("p1", &words(line));
-    // Format 1 records no results.
-    for format in [1, 4] {
-        let made = json_of(&at(&format!("group create --name seats --block-format {format}")));
+    for protocol in ["poa", "bft"] {
+        let made = json_of(&at(&format!("group create --name seats --consensus {protocol}")));
         let (id, seed) = (text(&made, "group_id"), text(&made, "seed"));
         let proves = |write: &str, value: &str| {
             let answer = json_of(&at(&format!("kv {write} --group {id}")));
@@ -98,24 +97,22 @@ async fn a_follower_proves_values_and_deletions_after_a_crash() {
 #[tokio::test]
 async fn new_and_upgraded_groups_prove_values_before_any_write() {
     let mut cluster = peers(1).await;
+    let old = cluster.old_group("p1", OldGroup::of_format(3), |_| {}).await;
     let api = cluster.api("p1");
-    let command = |line: String| object(&api, &line);
     let head = async |id: &str| api.own(id, "status").await.expect("a status")["head"].as_u64();
-    for flags in ["", " --consensus bft", " --consensus bft --block-format 3"] {
-        let made = command(format!("group create --name shop{flags}"));
-        let [id, seed] = ["group_id", "seed"].map(|name| made[name].as_str().expect("text"));
-        let mut blocks = Some(1);
-        if flags.ends_with('3') {
-            command(format!("group upgrade {id}"));
-            blocks = head(id).await;
-        }
+    shown(&api, "group upgrade old");
+    let mut groups = vec![(head(&old.id).await, old)];
+    for protocol in ["poa", "bft"] {
+        groups.push((Some(1), cluster.group(protocol, "shop", &["p1"]).await));
+    }
+    for (blocks, Group { id, seed, .. }) in &groups {
         let path = format!("/api/v1/group/{id}/app/kv/orders/1001?prove=true");
         let readers = (0..4).map(|_| api.get::<Value>(&path));
         for answer in futures::future::try_join_all(readers).await.expect("proofs") {
             let said = json_of(&verify(&answer["proof"], seed, &["--output", "json"]));
             assert_eq!(said["present"], false, "{said}");
         }
-        assert_eq!(head(id).await, blocks, "one block serves all readers:{flags}");
+        assert_eq!(head(id).await, *blocks, "one block serves all readers");
     }
     cluster.stop().await;
 }

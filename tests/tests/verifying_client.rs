@@ -81,17 +81,15 @@ struct World {
 
 impl World {
     async fn new(protocol: &str) -> Self {
-        Self::of(peers(1).await, protocol, None).await
+        Self::of(peers(1).await, protocol).await
     }
 
-    async fn of(cluster: Net, protocol: &str, format: Option<u8>) -> Self {
+    async fn of(cluster: Net, protocol: &str) -> Self {
         let (node, mut groups) = (cluster.node("p1"), Vec::new());
         for name in ["ours", "theirs"] {
             let group = match protocol {
                 "cft" => CftGroup::create(node, name).await.map(|made| (made.id, made.seed)),
-                _ => cluster::Group::create_in(format, protocol, node, name)
-                    .await
-                    .map(|g| (g.id, g.seed)),
+                _ => cluster::Group::create_of(protocol, node, name).await.map(|g| (g.id, g.seed)),
             };
             groups.push(group.expect("a group"));
         }
@@ -140,17 +138,14 @@ fn changed(mut answer: Value) -> Value {
 
 #[test]
 fn values_absences_and_conditions_are_proved() {
-    for (protocol, format, map, signer) in [
-        ("poa", Some(4), MAP, None),
-        ("poa", None, MAP, None),
-        ("bft", Some(4), "encrypted", None),
-        ("bft", Some(4), "encrypted", Some(Signer::generate())),
-        ("bft", None, "encrypted", None),
-        ("bft", None, "encrypted", Some(Signer::generate())),
-        ("cft", None, MAP, None),
+    for (protocol, map, signer) in [
+        ("poa", MAP, None),
+        ("bft", "encrypted", None),
+        ("bft", "encrypted", Some(Signer::generate())),
+        ("cft", MAP, None),
     ] {
         run(async {
-            let mut world = World::of(peers(1).await, protocol, format).await;
+            let mut world = World::new(protocol).await;
             let mut group =
                 world.open(&world.groups[0].1, Options { signer, ..Options::default() });
             let key = b"\xff/ &";
@@ -178,9 +173,9 @@ fn values_absences_and_conditions_are_proved() {
 
 #[test]
 fn no_lie_of_a_proxy_is_believed() {
-    for (protocol, format) in [("bft", Some(4)), ("cft", None)] {
+    for protocol in ["bft", "cft"] {
         run(async {
-            let mut world = World::of(peers(1).await, protocol, format).await;
+            let mut world = World::new(protocol).await;
             let mut group = world.client(0, None);
             world.client(1, None).put(MAP, "1001", "lost").await.expect("a write");
             group.put(MAP, "1001", "open").await.expect("a write");

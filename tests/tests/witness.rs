@@ -108,12 +108,12 @@ async fn a_witness_shows_that_the_only_producer_has_cut_and_rewritten_its_ledger
 #[ignore = "slow"]
 async fn records_in_a_batch_show_that_a_ledger_has_lost_its_batches() {
     let mut cluster = peers(2).await;
-    let group = cluster.group_in(Some(5), "bft", "books", &["p1"]).await;
-    let witness = cluster.group_in(Some(5), "bft", "notary", &["p2", "p1"]).await;
+    let group = cluster.group("bft", "books", &["p1"]).await;
+    let witness = cluster.group("bft", "notary", &["p2", "p1"]).await;
     let (api, id, seed) = (cluster.api("p1"), &group.id, &group.seed);
     cluster.take_copy("p1").await;
     // This witness is lost with the node's data. Only the copies of its records remain.
-    let lost = cluster.group_in(Some(5), "bft", "lost", &["p1"]).await;
+    let lost = cluster.group("bft", "lost", &["p1"]).await;
     batches_ordered(&group, &api).await;
     shown(&api, &format!("witness add {id} --in {} --every 100ms", lost.id));
     let height = recorded(&api, id).await;

@@ -40,7 +40,7 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_crypto::hash::Digest;
 pub use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::anchor::{self, AnchorKind};
-use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::group::GroupDescriptor;
 pub use quorate_ledger::chain::result::BreachCause;
 use quorate_ledger::chain::seed::{Seed, SeedError};
 use quorate_ledger::encoding::ids::GroupId;
@@ -52,7 +52,6 @@ use quorate_ledger::service::ccf::entry::PUBLIC;
 pub use quorate_ledger::state::index::{Condition, Filter};
 pub use quorate_ledger::state::ordered::{Bound, Operator, RangeCursor, RangeQuery};
 pub use quorate_ledger::state::page::{Comparison, Cursor, Order, PageQuery};
-use quorate_ledger::state::sealed;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -166,7 +165,6 @@ pub struct Group {
     clear_maps: privacy::ClearMaps,
     /// Whether a proof has shown a revision that obeys key checks. A revision never falls.
     has_key_checks: bool,
-    blocks: blocks::Known,
     cft: cft::Known,
 }
 
@@ -203,7 +201,7 @@ impl Group {
         let trail = Trail::new(id, Trust { allow_takeover, witnesses, ..trust }, &others);
         // Every ledger of the group has block 0.
         let seen = seen.filter(|seen| seen.block > 0);
-        let (blocks, cft) = (blocks::Known::default(), cft::Known::after(seen));
+        let cft = cft::Known::after(seen);
         let (keys, roll) = (Keys::of(trail.trust()).with_signer(signer.clone()), Roll::default());
         Ok(Self {
             api: api.patient_by_default(),
@@ -219,7 +217,6 @@ impl Group {
             objection: None,
             clear_maps: privacy::ClearMaps::new(),
             has_key_checks: false,
-            blocks,
             cft,
         })
     }
@@ -256,7 +253,7 @@ impl Group {
     /// Reads a key.
     pub async fn get(&mut self, map: &str, key: impl AsRef<[u8]>) -> Result<Proved, Error> {
         if self.is_service {
-            self.require_readable(map)?;
+            Self::require_readable(map)?;
             self.latest_write(map, key.as_ref()).await
         } else {
             self.value_in_state(map, key.as_ref()).await
@@ -293,7 +290,7 @@ impl Group {
         // The key tells the receipt of this request from that of an earlier one with the same writes.
         let written = if self.is_service {
             self.seed()?;
-            writes.iter().try_for_each(|write| self.require_readable(&write.map))?;
+            writes.iter().try_for_each(|write| Self::require_readable(&write.map))?;
             self.write_entry(writes, &key_or_random(idempotency_key)).await
         } else {
             self.write_trx(writes, idempotency_key).await
@@ -301,15 +298,10 @@ impl Group {
         written.map_err(|error| self.explained(error, writes))
     }
 
-    /// Refuses a map that nodes encrypt with a key that the seed lacks.
-    fn require_readable(&self, map: &str) -> Result<(), Error> {
-        let is_hidden = if self.is_service {
-            !map.starts_with(PUBLIC)
-        } else {
-            self.seed()?.encryption == Encryption::Private && sealed::is_encrypted(map)
-        };
+    /// Refuses a map that the nodes of a `cft` group encrypt with a key that the seed lacks.
+    fn require_readable(map: &str) -> Result<(), Error> {
         let why = "only nodes can decrypt this map; use one whose name begins with `public:`";
-        if is_hidden { Err(Error::Unverifiable(why)) } else { Ok(()) }
+        if map.starts_with(PUBLIC) { Ok(()) } else { Err(Error::Unverifiable(why)) }
     }
 
     fn path(&self, rest: &str) -> String {
@@ -321,14 +313,10 @@ impl Group {
     }
 
     /// The proof file that the node offers for a key.
-    async fn ask_proof<T: DeserializeOwned>(
-        &self,
-        (map, key): (&str, &[u8]),
-        headers: &[(&str, &str)],
-    ) -> Result<T, Error> {
+    async fn ask_proof<T: DeserializeOwned>(&self, map: &str, key: &[u8]) -> Result<T, Error> {
         let [map, key] = [map.as_bytes(), key].map(|name| percent_encode(name, NON_ALPHANUMERIC));
         let path = self.path(&format!("app/kv?map={map}&key={key}&prove=true"));
-        let answer = self.api.call(Method::GET, &path, Vec::new(), headers).await?;
+        let answer = self.api.call(Method::GET, &path, Vec::new(), &[]).await?;
         serde_json::from_slice(&answer.body)
             .and_then(|answer: ProvedValue| T::deserialize(answer.proof))
             .map_err(|_| Error::False("the answer has no proof"))

@@ -66,14 +66,14 @@ use quorate_ledger::state::sealed::is_encrypted;
 use quorate_replica::cft::api::Command;
 pub use quorate_replica::kv::{Code, Consistency, Expected, IdempotencyKey, Op, Wait};
 
-pub use self::blocks::match_conditions;
+pub use self::blocks::seal_batch;
 pub use self::bulk::Packing;
 pub use self::call::{Answer, Call, Content, Found, Position, Terms, only_gets};
 use self::call::{Mode, status_of};
 pub use self::error::{Current, Error};
 use self::guest::Guest;
 pub use self::pipeline::{Decided, Pipeline, begin_task};
-pub use self::proof::{Known, Proof, Proved};
+pub use self::proof::{Proof, Proved};
 pub use self::storing::store_recent_states;
 pub use self::submit::authorize::check_parallel;
 pub use self::submit::{SubmitError, is_any_used, send_posts, send_signed};
@@ -87,9 +87,6 @@ const COMMIT_WAIT_MS: u64 = 10_000;
 pub trait Caller: Send + Sync {
     /// Whether it may write to the group as this node's member.
     fn may_write(&self, group: GroupId) -> bool;
-
-    /// Whether it may know the group's key, which the proofs of block formats 1 to 4 contain.
-    fn may_see_key(&self, group: GroupId) -> bool;
 
     /// The name that a `cft` group records with its writes.
     fn stamp(&self) -> stamp::Caller;
@@ -116,10 +113,6 @@ pub struct Local;
 
 impl Caller for Local {
     fn may_write(&self, _: GroupId) -> bool {
-        true
-    }
-
-    fn may_see_key(&self, _: GroupId) -> bool {
         true
     }
 

@@ -169,7 +169,7 @@ pub struct NewGroup {
     pub encryption: Encryption,
     /// The protocol that orders the group.
     pub consensus: Protocol,
-    /// The format of its blocks. `None`: the first one of the protocol, which earlier releases know.
+    /// The format of its blocks. The only choice is [`Format::OF_NEW_GROUPS`], which `None` also selects.
     pub format: Option<Format>,
 }
 

@@ -88,7 +88,7 @@ fn of_groups() -> Vec<Endpoint> {
             "Creates a group. With `consensus_type` `bft`, `consortium` and `member_name` it creates a consortium \
              whose only partner is this node's member, and responds when that is final. `para` creates a parallel \
              chain of `main_group_id`. The seed contains this node's URL and a token unless `include_chain_url` is \
-             false",
+             false. `block_format` can only be 5, and `revision` must be at least 3",
             [must("group_name", Text), must("consensus_type", OneOf(groups::CONSENSUS_TYPES)),
              may("main_group_id", Text), must("encryption_type", OneOf(groups::ENCRYPTION_TYPES)),
              must("app_key", Text), may("include_chain_url", Boolean), may("block_format", Integer),

@@ -43,7 +43,7 @@ fn a_file_is_posted_once_and_in_order_however_often_the_command_is_cut_off() {
     run(async {
         let net = peers(1).await;
         let (api, file, posts) = (net.api("p1"), net.file("posts.jsonl"), numbered(2100, 0));
-        let group = group_of(&api, "--consensus bft --block-format 5").await;
+        let group = group_of(&api, "--consensus bft").await;
         let line = format!("trx post {group} {file} --wait");
         std::fs::write(&file, posts.join("\r\n") + "\r\n\r\n{\"n\":\r\n").expect("a file");
         let (code, error) = outcome(&words(&format!("{line} --api {}", api.url())));
@@ -71,12 +71,7 @@ fn an_import_goes_on_where_it_was_cut_off_and_names_the_rows_that_a_rule_refuses
     run(async {
         let net = peers(1).await;
         let (api, file) = (net.api("p1"), net.file("stock.csv"));
-        for (flags, count) in [
-            ("bft", 600),
-            ("cft", 600),
-            ("bft --block-format 4", 20),
-            ("bft --block-format 4 --private", 5),
-        ] {
+        for (flags, count) in [("bft", 600), ("cft", 600), ("bft --private", 5)] {
             let group = group_of(&api, &format!("--consensus {flags}")).await;
             let line = format!("kv import {MAP} {file} --key sku --value count --group {group}");
             let save = |value: &dyn Fn(usize) -> i32| {

@@ -232,7 +232,7 @@ async fn the_backup_of_the_production_guide_survives_the_loss_of_all_machines() 
     let command = guide.lines().find(|line| line.contains(" quorate backup ")).expect("a command");
     let flags = &command[command.find(" --").expect("flags")..];
 
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     firms.attach("p1", "invoice", b"for Bob", "--reader 'Bob Ltd'");
     firms.attach("p3", "notes", b"for Carol", "--reader 'Carol SA'");
     firms.level(&[]).await;

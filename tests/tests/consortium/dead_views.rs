@@ -20,9 +20,12 @@ fn end(command: Child) {
 }
 
 impl Consortium {
-    /// Four partners that order, and whose order 1001 is paid. `flags` are those of `group create`.
-    pub(super) async fn of_four(flags: &str) -> Self {
-        let mut firms = Self::create(4, &format!("--consortium --as 'Alice GmbH' {flags}")).await;
+    /// Four partners that order, and whose order 1001 is paid.
+    pub(super) async fn of_four() -> Self {
+        Self::with_four_partners(Self::found(1, 4).await).await
+    }
+
+    async fn with_four_partners(mut firms: Self) -> Self {
         for node in &FOUR[1..] {
             firms.admit(node, "partner").await;
         }
@@ -148,7 +151,7 @@ impl Consortium {
 
 #[tokio::test]
 async fn two_restored_partners_of_four_go_on_with_a_new_anchor() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     let anchor = firms.anchor("p3");
     firms.save(&["p1", "p2"], "");
     firms.write("1000", "later").await;
@@ -166,7 +169,7 @@ async fn two_restored_partners_of_four_go_on_with_a_new_anchor() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn two_snapshots_at_once_do_not_end_a_group_of_revision_1() {
-    let mut firms = Consortium::of_four("--revision 1").await;
+    let mut firms = Consortium::with_four_partners(Consortium::at_revision(4, 1).await).await;
     for node in ["p1", "p2"] {
         firms.net.take_copy(node).await;
     }
@@ -191,7 +194,7 @@ async fn two_snapshots_at_once_do_not_end_a_group_of_revision_1() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_poa_consortium_comes_back_too() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     firms.agree("consensus change trade --protocol poa --agreement-count 120");
     let protocol = async || firms.at("p1", "consensus show trade")["protocol"].clone();
     wait_for("the change", protocol, |protocol| *protocol == "poa").await;
@@ -208,7 +211,7 @@ async fn a_poa_consortium_comes_back_too() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_partner_without_a_backup_gets_a_new_key_in_a_dead_view() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     firms.net.add("p5", Role::Producer).await;
     firms.save(&["p2", "p3"], "");
     firms.net.kill("p4");
@@ -241,7 +244,7 @@ async fn a_partner_without_a_backup_gets_a_new_key_in_a_dead_view() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn witnesses_auditors_and_newcomers_pass_a_takeover_without_votes() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     let old = firms.anchor("p1");
     firms.save(&FOUR, "--ledgers all");
     firms.lose(&FOUR).await;
@@ -312,7 +315,7 @@ async fn witnesses_auditors_and_newcomers_pass_a_takeover_without_votes() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn owners_with_old_backups_cannot_take_a_block_from_those_who_have_seen_it() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     firms.net.add("p5", Role::Producer).await;
     firms.admit("p5", "reader").await;
     let majority = &FOUR[..3];
@@ -368,7 +371,7 @@ async fn owners_with_old_backups_cannot_take_a_block_from_those_who_have_seen_it
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_partner_that_is_gone_is_removed_while_a_restored_one_lacks_its_keys() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     let remaining = &FOUR[..3];
     firms.save(&["p3"], "");
     firms.net.stop_node("p4").await;
@@ -392,7 +395,7 @@ async fn a_partner_that_is_gone_is_removed_while_a_restored_one_lacks_its_keys()
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_removal_from_before_a_second_loss_says_that_it_must_be_repeated() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     let remaining = &FOUR[..3];
     firms.save(&["p3"], "");
     for node in FOUR {
@@ -426,7 +429,7 @@ async fn a_removal_from_before_a_second_loss_says_that_it_must_be_repeated() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_removal_that_cannot_end_a_dead_view_says_so_and_does_not_block_the_renewal() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     firms.net.add("p5", Role::Producer).await;
     firms.admit("p5", "reader").await;
     firms.save(&["p3", "p4"], "");
@@ -462,7 +465,7 @@ async fn a_removal_that_cannot_end_a_dead_view_says_so_and_does_not_block_the_re
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_replacement_that_cannot_end_a_dead_view_does_not_advise_to_repeat_it() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     let raised = firms.at("p1", &format!("group owners set trade --threshold 4 {PATIENT}"));
     for node in &FOUR[1..] {
         firms.approve(node, &raised);

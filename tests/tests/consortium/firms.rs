@@ -55,6 +55,23 @@ impl Consortium {
         Self::create_on(peers(nodes).await, flags)
     }
 
+    /// Starts the nodes. `p1` has founded the consortium with an earlier release, at this revision.
+    pub async fn at_revision(nodes: usize, revision: u8) -> Self {
+        let old = OldGroup::of_revision(revision);
+        Self::of_old(nodes, old, |ledger| ledger.found(NAMES[0])).await
+    }
+
+    /// Starts the nodes. `p1` has created the group with an earlier release.
+    pub async fn of_old(
+        nodes: usize,
+        old: OldGroup<'_>,
+        fill: impl FnOnce(&mut OldLedger),
+    ) -> Self {
+        let mut net = peers(nodes).await;
+        let id = net.old_group("p1", OldGroup { name: "trade", ..old }, fill).await.id;
+        Self { net, id, partners: vec!["p1".to_owned()] }
+    }
+
     /// As [`Self::create`], with nodes that run.
     pub fn create_on(net: Net, flags: &str) -> Self {
         let mut firms = Self { net, id: String::new(), partners: vec!["p1".to_owned()] };

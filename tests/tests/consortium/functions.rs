@@ -1,5 +1,6 @@
 //! A rule that checks the form of an id and rounds an amount, before and after the upgrade to revision 3.
 
+use quorate_ledger::encoding::revision::Revision;
 use quorate_tests::prelude::*;
 
 use super::firms::{Consortium, PATIENT};
@@ -16,19 +17,19 @@ message = "The tax is 19 percent, rounded to cents."
 
 #[tokio::test]
 async fn patterns_and_rounding_work_after_the_upgrade() {
-    let mut firms = Consortium::create(2, "--consortium --as 'Alice GmbH' --revision 2").await;
+    let mut firms = Consortium::at_revision(2, 2).await;
     firms.admit("p2", "partner").await;
     std::fs::write(firms.net.dir().join("rules.toml"), RULES).expect("room for a file");
-    firms.at("p1", "group create --name own --consensus cft");
-    for group in ["trade", "own"] {
-        let why = firms.refused("p1", &format!("kv rules apply rules.toml --group {group}"));
-        assert!(why.contains("`matches` needs revision 3"), "{why}");
-    }
+    let why = firms.refused("p1", "kv rules apply rules.toml");
+    assert!(why.contains("`matches` needs revision 3"), "{why}");
 
     firms.agree(&format!("group upgrade trade {PATIENT}"));
     for node in ["p1", "p2"] {
         let api = firms.net.api(node);
-        status_when(&api, &firms.id, "the upgrade", |status| status["revision"] == 3).await;
+        status_when(&api, &firms.id, "the upgrade", |status| {
+            status["revision"] == Revision::NEWEST.0
+        })
+        .await;
     }
     firms.agree("kv rules apply rules.toml");
     firms.level(&[]).await;

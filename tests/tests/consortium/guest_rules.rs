@@ -16,7 +16,11 @@ impl Guest {
     /// Founds a consortium with these flags, which has the chain `store`.
     async fn new(flags: &str) -> Self {
         let flags = format!("--consortium --as 'Alice GmbH' {flags}");
-        let mut firms = Consortium::create(2, &flags).await;
+        Self::of(Consortium::create(2, &flags).await).await
+    }
+
+    /// Adds Bob and the chain `store` to a consortium of two nodes.
+    async fn of(mut firms: Consortium) -> Self {
         firms.admit("p2", "partner").await;
         firms.agree("para create trade store --member 'Alice GmbH'");
         let line = format!(
@@ -100,7 +104,7 @@ async fn a_guest_of_a_private_group_locks_no_key_that_only_its_host_may_lock() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_guests_write_must_also_pass_under_a_proposed_upgrade() {
-    let mut bob = Guest::new("--revision 0").await;
+    let mut bob = Guest::of(Consortium::at_revision(2, 0).await).await;
     bob.firms.agree(&format!("kv rules set wait:* '{ONLY_ALICE}'"));
     bob.firms.agree(&format!("kv rules set amounts '{ONLY_ALICE} || new <= 100'"));
     // Revision 0 rounds this number to 100, and later ones keep all its digits.

@@ -7,9 +7,11 @@ use super::firms::{Consortium, PATIENT, field};
 #[tokio::test]
 #[ignore = "slow"]
 async fn an_existing_group_is_handed_to_its_producers_and_closed() {
-    let mut firms = Consortium::create(4, "--consensus bft --block-format 4").await;
+    let mut firms = Consortium::of_old(4, OldGroup::of_format(4), |ledger| {
+        ledger.put("orders", "1001", "paid");
+    })
+    .await;
     let seed = firms.at("p1", "group seed trade");
-    firms.at("p1", "kv put orders 1001 paid");
     for (node, role) in [("p2", "producer"), ("p3", "user"), ("p4", "user")] {
         firms.at(node, &format!("group join {}", field(&seed, "seed")));
         firms.level(&[node]).await;

@@ -180,7 +180,7 @@ async fn a_full_quota_stops_no_index_and_a_chain_scans() {
 
 #[tokio::test]
 async fn a_cft_group_scans_and_an_older_revision_has_no_indexes() {
-    let firms = Consortium::create(1, "--consensus cft").await;
+    let mut firms = Consortium::create(1, "--consensus cft").await;
     import(&firms, 1500);
     let scanned = firms.at("p1", "kv list orders --where state=open");
     assert_eq!((&*keys(&scanned), &scanned["found_by"]), ("0/0 0/1000", &json!("scan")));
@@ -188,14 +188,14 @@ async fn a_cft_group_scans_and_an_older_revision_has_no_indexes() {
     firms.at("p1", "kv put frozen k 17");
     firms.at("p1", "kv rules set frozen new==old");
     assert!(firms.refused("p1", "kv put frozen k 17.0").contains("must keep its stored spelling"));
-    firms.at("p1", "group create --name older --consensus bft --revision 0");
-    let refusal = firms.read("p1", "kv index add orders state --group older");
+    firms.net.old_group("p1", OldGroup::of_revision(0), |_| {}).await;
+    let refusal = firms.read("p1", "kv index add orders state --group old");
     assert!(refusal.contains("group upgrade"), "{refusal}");
 }
 
 #[tokio::test]
 async fn revision_1_warns_of_a_frozen_indexed_field_and_the_upgrade_keeps_its_entries_listed() {
-    let firms = Consortium::create(1, "--consortium --as Alice --revision 1").await;
+    let firms = Consortium::at_revision(1, 1).await;
     let anchor = field(&firms.at("p1", "group anchor trade"), "anchor").to_owned();
     let rules = "[map.orders]\nrule = 'old == null || changesOnly([\"state\"])'\nindexes = ['state', 'buyer']\n";
     std::fs::write(firms.net.file("rules.toml"), rules).expect("a file");

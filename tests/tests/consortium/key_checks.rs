@@ -93,7 +93,7 @@ async fn of_two_racing_members_one_stays_on_duty_and_a_check_needs_no_right_to_w
 
 #[tokio::test]
 async fn node_and_client_refuse_a_check_until_the_group_has_revision_2() {
-    let mut firms = Consortium::create(1, "--consortium --as 'Alice GmbH' --revision 1").await;
+    let mut firms = Consortium::at_revision(1, 1).await;
     firms.at("p1", "kv put prices bolts 10");
     assert!(firms.refused("p1", &order_if(r#""expected":"10""#)).contains("needs revision 2"));
     let order = [Write::put("orders", "1", "5"), Write::check("prices", "nuts").expecting(None)];

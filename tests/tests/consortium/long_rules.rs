@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use quorate_ledger::encoding::revision::Revision;
 use quorate_tests::prelude::*;
 
 use super::firms::{Consortium, PATIENT};
@@ -28,27 +29,28 @@ fn invoice(fields: usize) -> String {
     format!("{{{}}}", fields.join(","))
 }
 
-fn assert_asks_for_upgrade(firms: &Consortium, group: &str) {
+fn assert_asks_for_upgrade(firms: &Consortium) {
     let long = format!("true{}", "&&true".repeat(700));
     for line in ["kv rules apply rules.toml", &format!("kv rules set invoices {long}")] {
-        let why = firms.refused("p1", &format!("{line} --group {group}"));
+        let why = firms.refused("p1", line);
         assert!(why.contains("4096") && why.contains("`quorate group upgrade`"), "{why:.500}");
     }
 }
 
 #[tokio::test]
 async fn the_last_of_300_checks_refuses_a_write_after_the_upgrade() {
-    let mut firms = Consortium::create(2, "--consortium --as 'Alice GmbH' --revision 2").await;
+    let mut firms = Consortium::at_revision(2, 2).await;
     firms.admit("p2", "partner").await;
     write_rules(&firms);
-    assert_asks_for_upgrade(&firms, "trade");
-    firms.at("p1", "group create --name own --consensus cft");
-    assert_asks_for_upgrade(&firms, "own");
+    assert_asks_for_upgrade(&firms);
 
     firms.agree(&format!("group upgrade trade {PATIENT}"));
     for node in ["p1", "p2"] {
         let api = firms.net.api(node);
-        status_when(&api, &firms.id, "the upgrade", |status| status["revision"] == 3).await;
+        status_when(&api, &firms.id, "the upgrade", |status| {
+            status["revision"] == Revision::NEWEST.0
+        })
+        .await;
     }
     firms.agree("kv rules apply rules.toml");
     firms.level(&[]).await;

@@ -412,7 +412,7 @@ fn contains_file(directory: &Path, text: &str) -> bool {
 #[tokio::test]
 #[ignore = "slow"]
 async fn two_partners_of_four_come_back_without_losing_a_write() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     let anchor = firms.anchor("p3");
     firms.at("p1", "backup alice.backup");
     firms.at("p2", "backup bob.backup");
@@ -483,7 +483,7 @@ async fn restores_the_new_history(page: &mut Reader, node: &str, source: &[&str]
 #[tokio::test]
 #[ignore = "slow"]
 async fn four_partners_come_back_from_backups_of_different_ages() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     let anchor = lose_all_partners(&mut firms).await;
     let mut page = Reader::new(firms);
     page.follow(ALL_GONE, &FOUR).await;

@@ -97,7 +97,7 @@ struct Takeover {
 
 impl Takeover {
     async fn run(loses_writes: bool) -> Self {
-        let mut firms = Consortium::of_four("").await;
+        let mut firms = Consortium::of_four().await;
         firms.net.add("p6", Role::Producer).await;
         firms.admit("p6", "reader").await;
         firms.at("p6", "group leave trade --clear");

@@ -66,9 +66,9 @@ async fn the_owners_declare_ordered_indexes_in_the_rules_file_and_by_command() {
 
 #[tokio::test]
 async fn a_mistake_in_an_ordered_index_says_what_to_do() {
-    let firms = Consortium::found(1, 1).await;
+    let mut firms = Consortium::found(1, 1).await;
     firms.at("p1", "kv index add orders total --name big --type number --wait");
-    firms.at("p1", "group create --name older --consensus bft --revision 2");
+    firms.net.old_group("p1", OldGroup::of_revision(2), |_| {}).await;
     firms.at("p1", "group create --name fast --consensus cft");
     write_file(&firms, "rules.toml", RULES);
     let example = "[[example]]\nname = 'a date'\nput.orders.1 = '{\"buyer\":\"A\",\"placed\":\"2026-01-01\"}'";
@@ -81,10 +81,10 @@ async fn a_mistake_in_an_ordered_index_says_what_to_do() {
         ("kv index add store/m placed --name newest --type time", "parallel chain"),
         ("kv index remove orders --name small", "has no ordered index"),
         ("kv index remove orders total --name big", "omit the field"),
-        (&format!("{add} --group older"), "require revision 3"),
+        (&format!("{add} --group old"), "require revision 3"),
         (&format!("{add} --group fast"), "a cft group has no indexes"),
         (
-            "kv rules apply rules.toml --check --group older",
+            "kv rules apply rules.toml --check --group old",
             "line 2, column 27: ordered indexes require",
         ),
         ("kv rules apply rules.toml --check --group fast", "a cft group has no indexes"),

@@ -162,10 +162,9 @@ async fn with_an_anchor_a_lying_node_changes_nothing_that_a_command_prints_or_wr
     let firms = Consortium::found(1, 1).await;
     let (api, file) = (firms.net.api("p1"), firms.net.file("file.json"));
     let create = |flags| field(&firms.at("p1", flags), "group_id").to_owned();
-    let older = create("group create --name older --consensus bft --block-format 4");
     let service = create("group create --name service --consensus cft");
     let (mut lines, mut swaps, mut stale) = (Vec::new(), Vec::new(), Value::Null);
-    for id in [&firms.id, &older, &service] {
+    for id in [&firms.id, &service] {
         let put = |rest: &str| object(&api, &format!("kv put public:m {rest} --group {id}"));
         let (first, other) = (put("k old"), put("l other"));
         let value = ProofRequest::of(Claimed::Value("public:m", b"k"));
@@ -185,7 +184,7 @@ async fn with_an_anchor_a_lying_node_changes_nothing_that_a_command_prints_or_wr
         }
         lines.push(format!("trx get {id} {trx} --wait --receipt {file} --anchor {anchor}"));
         lines.push(format!("block get {id} {block} --bundle {file} --anchor {anchor}"));
-        let Some(old) = old else { continue };
+        let old = old.expect("a proof of the first value");
         for read in ["list public:m", "history public:m k", &format!("get public:m k --at {block}")]
         {
             lines.extend(

@@ -335,7 +335,7 @@ async fn a_request_that_an_index_cannot_answer_says_why() {
 
 #[tokio::test]
 async fn a_node_warns_of_a_list_in_an_indexed_field_until_it_is_gone() {
-    let mut firms = Consortium::create(1, "--consortium --as Alice --revision 2").await;
+    let mut firms = Consortium::at_revision(1, 2).await;
     let anchor = anchor_of(&firms);
     firms.at("p1", "kv index add events epcList");
     firms.at("p1", "kv index add events step");

@@ -53,7 +53,7 @@ impl Consortium {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_takeover_names_only_the_opponent_whose_operator_has_signed_and_all_commands_report_it() {
-    let mut firms = Consortium::of_four("").await;
+    let mut firms = Consortium::of_four().await;
     let notary = plain_key(&firms, "notary.key").public();
     let added = firms.at("p1", &format!("group owners set trade --add={notary}"));
     for node in ["p2", "p3"] {

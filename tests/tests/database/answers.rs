@@ -11,7 +11,7 @@ fn post(data: &str) -> String {
 
 #[tokio::test]
 async fn a_post_with_an_idempotency_key_is_ordered_once() {
-    for flags in ["--block-format 4", "--block-format 4 --private"] {
+    for flags in ["", "--private"] {
         let mut db = Database::new(&format!("--consensus bft {flags}"), 0).await;
         db.cluster.set_settings(&[("ledger.batch_signatures", "true")]);
         db.cluster.add("u1", Role::User).await;
@@ -73,7 +73,7 @@ async fn a_batch_that_has_written_is_not_refused_for_its_results() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn every_answer_about_removed_blocks_says_so() {
-    let db = Database::new("--consensus bft --block-format 4", 0).await;
+    let db = Database::new("--consensus bft", 0).await;
     let [posted, written] = [[("idempotency-key", "post")], [("idempotency-key", "write")]];
     let sent = db.send("p1", &post("{}"), &posted).await.is(200);
     let id = sent.json["trx_id"].as_str().expect("an id");

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
+use quorate_ledger::chain::group::Encryption;
 use quorate_tests::prelude::*;
 
 use super::{Database, Reply, op};
@@ -28,7 +29,7 @@ impl Database {
 #[tokio::test]
 #[ignore = "slow"]
 async fn twenty_clients_share_a_counter_that_a_rule_keeps_above_zero() {
-    let db = Database::new("--consensus bft --block-format 5", 1).await;
+    let db = Database::new("--consensus bft", 1).await;
     db.exits(0, "p1", "kv rules set m new>0 --prefix n");
     let up = db.twenty_add(1).await;
     assert_eq!(sums(&up), (1..=20).collect());
@@ -77,18 +78,14 @@ async fn twenty_clients_share_a_counter_that_a_rule_keeps_above_zero() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_version_guards_a_value_from_the_upgrade_on() {
-    let db = Database::new("--consensus poa --block-format 4 --private", 0).await;
-    db.exits(0, "p1", "kv put m k old");
+    let db = Database::of_format_4(Encryption::Private, |ledger| {
+        ledger.put("m", "k", "old");
+    })
+    .await;
     db.exits(1, "p1", "kv get m k --show-version");
     let if_match = async |line: &str, version: &Value| {
         db.send("p1", line, &[("if-match", &version.to_string())]).await
     };
-    for old in [
-        if_match("PUT kv/m/k new", &json!("0.1")).await,
-        db.batch("p1", json!([add("n", 1)])).await,
-    ] {
-        assert_eq!(old.is(409).json["error"]["cause"], "old_block_format");
-    }
     db.exits(0, "p1", "group upgrade GROUP");
     db.batch("p1", json!([add("n", 1)])).await.is(400);
     assert_eq!(db.exits(0, "p1", "kv add public:m n -1")["sum"], "-1");

@@ -143,7 +143,7 @@ async fn sessions_and_linearizable_reads_wait_for_the_block() {
 
 #[tokio::test]
 async fn bad_requests_order_nothing() {
-    let db = Database::new("--consensus bft --block-format 3", 0).await;
+    let db = Database::new("--consensus bft", 0).await;
     for (line, status) in [
         (format!("PUT kv/m/k {}", "x".repeat(300 * 1024)), 413),
         (format!("PUT kv/m/{} v", "k".repeat(1025)), 413),
@@ -158,9 +158,6 @@ async fn bad_requests_order_nothing() {
     db.send("p1", "GET kv/m/k", &[("x-quorate-session", "2.18")]).await.is(400);
     db.batch("p1", json!([])).await.is(400);
     db.batch("p1", json!(vec![op("delete", "k", None, None); 1025])).await.is(413);
-    for line in ["kv writers set m --read-only", "kv get m k --prove /dev/null"] {
-        assert!(db.exits(4, "p1", line).to_string().contains("quorate group upgrade GROUP"));
-    }
     assert!(db.exits(4, "p1", "tx receipt 1 --out /dev/null").to_string().contains("trx get"));
     assert_eq!(db.ask("p1", "GET commit").await.json["block"], 0);
     db.ask("p1", &format!("PUT kv/m/k {}", "x".repeat(299 * 1024))).await.is(200);

@@ -100,7 +100,7 @@ async fn a_producer_of_a_private_group_decides_conditions_on_values_that_it_cann
 
 #[tokio::test]
 async fn a_linearizable_read_writes_nothing_and_fails_rather_than_be_stale() {
-    let mut db = Database::new("--consensus bft --block-format 5", 1).await;
+    let mut db = Database::new("--consensus bft", 1).await;
     let written = db.ask("u1", "PUT kv/m/k new").await.is(200).at;
     let (line, reader) = ("GET kv/m/k?consistency=linearizable", db.bearer("reader", "read"));
     assert_eq!(db.send("p1", line, &remote(&reader)).await.is(200).text, "new");
@@ -117,8 +117,7 @@ async fn a_linearizable_read_writes_nothing_and_fails_rather_than_be_stale() {
 
 #[tokio::test]
 async fn tokens_and_lists_limit_readers_and_writers() {
-    // In this format a proof contains the group's key.
-    let mut db = Database::new("--consensus bft --block-format 4", 1).await;
+    let mut db = Database::new("--consensus bft", 1).await;
     db.exits(0, "u1", "kv put m k secret-1");
     let token = |name: &str, flags: &str| db.bearer(name, flags);
     let member = token("member", &format!("post --member {}", db.key("u1")));
@@ -126,9 +125,9 @@ async fn tokens_and_lists_limit_readers_and_writers() {
         "GET kv/m/k",
         "GET kv/m",
         "GET maps",
-        "PUT kv/m/t v",
         "GET kv/m/k?consistency=linearizable",
         "GET kv/m/k?prove=true",
+        "PUT kv/m/t v",
     ];
     let seed =
         db.group.seed.split("jwt%3D").nth(1).and_then(|rest| rest.split(['&', '%', '|']).next());
@@ -136,8 +135,8 @@ async fn tokens_and_lists_limit_readers_and_writers() {
     for (bearer, allowed) in [
         (seed, 0),
         (token("n", "node"), 0),
-        (token("r", "read"), 3),
-        (token("p", "post"), 5),
+        (token("r", "read"), 5),
+        (token("p", "post"), 6),
         (member.clone(), 6),
     ] {
         for (at, line) in lines.iter().enumerate() {
@@ -196,7 +195,7 @@ async fn the_committee_votes_on_writers_without_the_owner() {
 
 #[tokio::test]
 async fn rules_and_lists_bind_the_member_of_a_token_on_every_path() {
-    let db = Database::new("--consensus bft --block-format 4", 1).await;
+    let db = Database::new("--consensus bft", 1).await;
     db.found_chain().await;
     let (alice, bob) = (db.key("p1"), db.key("u1"));
     let of_bob = |name| db.bearer(name, &format!("post --member {bob}"));

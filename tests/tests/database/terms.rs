@@ -143,7 +143,7 @@ fn every_path_of_a_cft_group_obeys_or_refuses_each_term() {
 #[test]
 #[ignore = "slow"]
 fn every_path_of_a_bft_group_obeys_or_refuses_each_term() {
-    run(check_matrix("bft --block-format 4"));
+    run(check_matrix("bft"));
 }
 
 /// Fields of an operation on the key `k`, with the status and a word of the answer.

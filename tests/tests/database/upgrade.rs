@@ -2,8 +2,12 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use prost::Message as _;
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::encoding::codec::Canonical;
+use quorate_ledger::encoding::proto::{
+    MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
+};
 use quorate_ledger::state::WriteSet;
 use quorate_ledger::state::entry::Opened;
 
@@ -60,12 +64,41 @@ impl Database {
     }
 }
 
-async fn values_cross_the_upgrade(flags: &str) {
-    let mut db = Database::new(&format!("--consensus bft --block-format 4{flags}"), 0).await;
+/// Writes `k`, founds the chain `store`, and writes `plain` beside a write to that chain. Format 4 leaves that value in clear.
+fn write_old_values(ledger: &mut OldLedger) {
+    let write = ledger.payload(&[("m", "k", Some("old"))]);
+    ledger.send(ledger.sign(TrxType::MapWrite, &write, Some(b"once")));
+    let create = ParallelItem {
+        action: ParallelAction::Create as i32,
+        title: "store".to_owned(),
+        members: vec![ledger.owner().to_string()],
+        empty_block_interval: 50,
+        ..ParallelItem::default()
+    };
+    let part = |title: &str, map: &str, op: MapWriteOp| {
+        let (key, value) = (b"plain".to_vec(), b"clear".to_vec());
+        let entry = MapWrite { map: map.to_owned(), key, op: op as i32, value, expected: None };
+        ParallelPart {
+            title: title.to_owned(),
+            writes: Some(MapWriteBatch { entries: vec![entry] }),
+        }
+    };
+    let parts = vec![part("", "m", MapWriteOp::Put), part("store", "c", MapWriteOp::CompareAndSet)];
+    let write =
+        ParallelItem { action: ParallelAction::Write as i32, parts, ..ParallelItem::default() };
+    for item in [create, write] {
+        let payload = ParallelItem { group_id: ledger.id().to_string(), ..item }.encode_to_vec();
+        ledger.send(ledger.sign(TrxType::Parallel, &payload, None));
+    }
+}
+
+async fn values_cross_the_upgrade(encryption: Encryption) {
+    let mut db = Database::of_format_4(encryption, write_old_values).await;
     let once = [("idempotency-key", "once")];
-    db.send("p1", "PUT kv/m/k old", &once).await.is(200);
-    db.found_chain().await;
-    db.write_beside_chain("plain", "clear").await;
+    // The write waits for the chain's result, which the node sends in the old format, too.
+    let get = async || db.ask("p1", "GET kv/m/plain").await.text;
+    wait_for("the waiting write", get, |found| found == "clear").await;
+    assert!(db.send("p1", "PUT kv/m/k old", &once).await.is(200).replayed);
     db.exits(0, "p1", "group upgrade GROUP");
 
     let [first, second, third] = [1, 2, 3].map(|number| format!("{SECRET}-{number}"));
@@ -112,11 +145,11 @@ async fn values_cross_the_upgrade(flags: &str) {
 
 #[tokio::test]
 async fn values_conditions_and_histories_of_a_public_group_cross_the_upgrade() {
-    values_cross_the_upgrade("").await;
+    values_cross_the_upgrade(Encryption::Public).await;
 }
 
 #[tokio::test]
 #[ignore = "slow"]
 async fn values_conditions_and_histories_of_a_private_group_cross_the_upgrade() {
-    values_cross_the_upgrade(" --private").await;
+    values_cross_the_upgrade(Encryption::Private).await;
 }

@@ -68,13 +68,15 @@ async fn a_node_that_opens_its_groups_is_alive_and_asks_callers_to_wait() {
 async fn a_node_whose_peers_have_pruned_is_not_ready_until_it_follows_the_remedy() {
     let mut cluster = bootstrapped(1, 1).await;
     // From block format 5 on, the node takes a state by itself.
-    let group = cluster.group_in(Some(4), "bft", "long", &["p1"]).await;
+    let group = cluster.old_group("p1", OldGroup::of_format(4), |ledger| {
+        // Two stored states, and a file of blocks (4 MiB) before the first of them.
+        let post = json!({ "text": "x".repeat(20_000) });
+        while ledger.head() < 530 {
+            ledger.post(&post);
+        }
+    });
+    let group = group.await;
     let (id, owner, late) = (&group.id, cluster.api("p1"), cluster.api("u1"));
-    // Two stored states, and a file of blocks (4 MiB) before the first of them.
-    let post = json!({ "text": "x".repeat(20_000) });
-    while status_of(&owner, id).await["head"].as_u64() < Some(530) {
-        owner.post_content(id, &post).await.expect("posted");
-    }
     shown(&owner, &format!("group prune {id}"));
 
     late.join_group(&group.seed, false).await.expect("it joins");

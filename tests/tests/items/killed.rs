@@ -26,7 +26,7 @@ async fn no_acknowledged_post_is_lost_when_all_producers_are_killed() {
     let (mut net, names) = (peers(4).await, ["p1", "p2", "p3", "p4"]);
     let mut groups = Vec::new();
     for protocol in ["bft", "poa"] {
-        let group = Group::create_in(Some(5), protocol, net.node("p1"), protocol).await;
+        let group = Group::create_of(protocol, net.node("p1"), protocol).await;
         let mut group = group.expect("a group");
         for name in &names[1..] {
             group.join(net.node(name)).await.expect("a node joins");

@@ -49,13 +49,13 @@ pub(super) async fn has_all(api: &Api, group: &str, keys: usize) {
     }
 }
 
-async fn a_group_outgrows_its_cache(protocol: &str, format: Option<u8>) {
+async fn a_group_outgrows_its_cache(protocol: &str) {
     const KEYS: usize = 160;
     let mut cluster = peers_with(1, &LIMIT).await;
     let api = cluster.api("p1");
     let group = match protocol {
         "cft" => cluster.service("large").await.id,
-        _ => cluster.group_in(format, protocol, "large", &["p1"]).await.id,
+        _ => cluster.group(protocol, "large", &["p1"]).await.id,
     };
     fill(&api, &group, KEYS).await;
     let room = gauge(&api, "quorate_memory_for_states_bytes").await.expect("a limit");
@@ -80,27 +80,27 @@ async fn a_group_outgrows_its_cache(protocol: &str, format: Option<u8>) {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn a_poa_group_without_state_roots_outgrows_its_cache() {
-    a_group_outgrows_its_cache("poa", Some(3)).await;
+async fn a_poa_group_outgrows_its_cache() {
+    a_group_outgrows_its_cache("poa").await;
 }
 
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_bft_group_outgrows_its_cache() {
-    a_group_outgrows_its_cache("bft", Some(5)).await;
+    a_group_outgrows_its_cache("bft").await;
 }
 
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_cft_group_outgrows_its_cache() {
-    a_group_outgrows_its_cache("cft", None).await;
+    a_group_outgrows_its_cache("cft").await;
 }
 
 async fn a_start_distrusts_the_file(protocol: &str) {
     let mut cluster = peers_with(1, &[("memory.cache", "1MB")]).await;
     let group = match protocol {
         "cft" => cluster.service("large").await.id,
-        _ => cluster.group_in(Some(5), protocol, "large", &["p1"]).await.id,
+        _ => cluster.group(protocol, "large", &["p1"]).await.id,
     };
     let (api, dir) = (cluster.api("p1"), dir_of(&cluster, "p1", &group));
     let (kv, state) = (KvApi::new(api.clone(), Some(&group)), dir.join("state"));
@@ -273,9 +273,13 @@ async fn a_cft_node_joins(is_damaged: bool) {
 async fn a_state_in_a_file_is_upgraded_proved_verified_and_restored() {
     const KEYS: usize = 272;
     let mut cluster = peers_with(1, &LIMIT).await;
-    let group = cluster.group_in(Some(4), "bft", "large", &["p1"]).await;
+    let group = cluster.old_group("p1", OldGroup::of_format(4), |ledger| {
+        for key in 0..48 {
+            ledger.put(MAP, &key.to_string(), &value_of(key));
+        }
+    });
+    let group = group.await;
     let (api, id, dir) = (cluster.api("p1"), &group.id, dir_of(&cluster, "p1", &group.id));
-    fill(&api, id, 48).await;
     cluster.at("p1", &["group", "upgrade", id]);
     fill(&api, id, KEYS).await;
     let bytes = |prefix| -> u64 {

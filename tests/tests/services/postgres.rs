@@ -146,7 +146,7 @@ async fn accounts_poolers_and_earlier_tables_work_or_the_error_says_what_helps()
     source.post("b").await;
     succeeds(&source.copy(&writer), "alter table");
     succeeds(&source.copy(&app), "copied 0 events");
-    for other in ["--map m", "--type post", "--prefix k"] {
+    for other in ["--map m", "--type write", "--prefix k"] {
         fails(&source.copy(&format!("{writer} {other}")), "different selection");
     }
 
@@ -376,7 +376,7 @@ async fn rows_have_their_transaction_and_the_value_before_also_in_migrated_table
 
     let blocks = SourceNode::start("poa").await;
     let count = blocks.overwrite_in_one_block();
-    succeeds(&blocks.copy(&format!("{owner} --schema blocks")), "copied");
+    succeeds(&blocks.copy(&format!("{owner} --schema blocks --map m")), "copied");
     let chained = server.ask(
         "select count(distinct trx_id), min(step) < 0, bool_and(before_known and before is not distinct from last) \
          from (select *, lag(value) over (order by block, event, step) as last from blocks.writes) as rows",

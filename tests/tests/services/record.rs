@@ -42,7 +42,7 @@ impl Record {
     async fn start(release: Release, sql: &str) -> Self {
         let server = Server::start_of(release, "").await;
         server.execute(sql);
-        Self::of(server, "--consensus bft --block-format 5").await
+        Self::of(server, "--consensus bft").await
     }
 
     /// `flags` are those of `group create`.

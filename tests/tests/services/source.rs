@@ -13,31 +13,36 @@ pub struct SourceNode {
     pub id: String,
     pub api: String,
     is_cft: bool,
+    copies_posts: bool,
 }
 
 impl SourceNode {
-    /// A group whose only events are those of the test. Format 5 would add writes of its own rows to block 1.
-    pub async fn start(protocol: &str) -> Self {
-        Self::start_in(Some(4), protocol).await
-    }
-
     /// A group that has only what [`batches_ordered`] sends, and the ids of that.
     pub async fn with_batches() -> (Self, Vec<String>) {
-        let source = Self::start_in(Some(5), "bft").await;
+        let source = Self { copies_posts: false, ..Self::start("bft").await };
         let group = source.group.as_ref().expect("a group");
         let ids = batches_ordered(group, &group.owner().api).await;
         (source, ids)
     }
 
-    async fn start_in(format: Option<u8>, protocol: &str) -> Self {
+    /// A node with a new group. If that has blocks, sinks without a selection of their own copy only its posts, so that
+    /// a test need not count the system's writes in block 1.
+    pub async fn start(protocol: &str) -> Self {
         let cluster = peers(1).await;
         let (id, group) = if protocol == "cft" {
             (cluster.service("copied").await.id, None)
         } else {
-            let group = cluster.group_in(format, protocol, "copied", &["p1"]).await;
+            let group = cluster.group(protocol, "copied", &["p1"]).await;
             (group.id.clone(), Some(group))
         };
-        Self { api: cluster.url("p1"), cluster, group, id, is_cft: protocol == "cft" }
+        Self {
+            api: cluster.url("p1"),
+            cluster,
+            group,
+            id,
+            is_cft: protocol == "cft",
+            copies_posts: protocol != "cft",
+        }
     }
 
     /// A consortium whose founder has this name, and its anchor.
@@ -46,7 +51,14 @@ impl SourceNode {
         let created = cluster.api("p1").create_consortium("copied", "test", founder).await;
         let created = created.expect("a group").answer;
         let api = cluster.url("p1");
-        let source = Self { api, cluster, group: None, id: created.group_id, is_cft: false };
+        let source = Self {
+            api,
+            cluster,
+            group: None,
+            id: created.group_id,
+            is_cft: false,
+            copies_posts: false,
+        };
         (source, created.anchor.expect("an anchor"))
     }
 
@@ -82,13 +94,23 @@ impl SourceNode {
         count.expect("a block has two writes")
     }
 
+    fn with_selection(&self, line: &str) -> String {
+        let has_selection = ["--map", "--prefix", "--type"].iter().any(|flag| line.contains(flag));
+        if self.copies_posts && !has_selection {
+            format!("{line} --type post")
+        } else {
+            line.to_owned()
+        }
+    }
+
     /// Runs `quorate sink` with `--once`.
     pub fn copy(&self, line: &str) -> Output {
-        self.command(&format!("sink {line} {} --once", self.id))
+        self.command(&format!("sink {} {} --once", self.with_selection(line), self.id))
     }
 
     /// Starts `quorate sink` as a service.
     pub fn keep_copying(&self, line: &str) -> Copying {
+        let line = self.with_selection(line);
         let mut command = Command::new(binary());
         command.arg("sink").args(line.split_whitespace()).args([&self.id, "--api", &self.api]);
         Copying::start(&mut command)

@@ -18,16 +18,12 @@ fn plaintexts(facts: Facts) -> Vec<u8> {
 async fn a_token_that_reads_gets_every_proof_and_never_the_groups_key() {
     let mut net = peers(1).await;
     let (group, api) = (group_of(&net, &["p1"]).await, net.api("p1"));
-    let old = net.group_in(Some(4), "bft", "old", &["p1"]).await;
-    let (id, old_id) = (&group.id, &old.id);
+    let id = &group.id;
     let written = object(&api, &format!("kv put orders 1001 the-order --group {id}"));
     shown(&api, &format!("kv put salaries chief the-salary --group {id}"));
     let post = post_ordered(&group, &api, &note("the-post")).await;
     shown(&api, &format!("consensus renew {id}"));
-    let made = object(
-        &api,
-        &format!("token create --name auditor --role read --for-group {id} --for-group {old_id}"),
-    );
+    let made = object(&api, &format!("token create --name auditor --role read --for-group {id}"));
     let ask = async |path: String| {
         let request = reqwest::Client::new().get(format!("{}/api/v1/group/{path}", api.url()));
         answer_to(request.header("forwarded", "for=test").bearer_auth(text(&made, "token"))).await
@@ -66,20 +62,13 @@ async fn a_token_that_reads_gets_every_proof_and_never_the_groups_key() {
         ask(format!("{id}/proof?map=orders&key=1001&anchor={present}")).await.1
     );
     assert_eq!(ask(format!("{id}/views")).await.0, 403);
-
-    // In format 4 it gets a proof only if the view chain, which has the key, can stay out.
-    let of_old = async |views| ask(format!("{old_id}/app/kv/orders/1001?prove=true{views}")).await;
-    assert_eq!((of_old("").await.0, of_old("&views=2").await.0), (403, 403));
-    let (_, read) = of_old("&views=1").await;
-    assert!(read["proof"]["proof"].is_string() && read["proof"].get("views").is_none(), "{read}");
     net.stop().await;
 }
 
 #[tokio::test]
 async fn in_a_private_group_only_a_reader_opens_an_item_for_strangers() {
     let mut net = peers(2).await;
-    let made =
-        net.at("p1", &words("group create --name bids --consensus bft --private --block-format 5"));
+    let made = net.at("p1", &words("group create --name bids --consensus bft --private"));
     let (id, reader, other) = (text(&made, "group_id"), net.api("p1"), net.api("p2"));
     other.join_group(text(&made, "seed"), false).await.expect("joined");
     let written = object(&reader, &format!("kv put bids north the-bid --group {id}"));

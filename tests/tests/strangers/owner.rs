@@ -102,8 +102,7 @@ async fn the_owners_old_backup_passes_no_later_anchor() {
 #[tokio::test]
 async fn an_edited_seed_does_not_end_the_privacy_of_a_group() {
     let mut net = peers(2).await;
-    let made =
-        net.at("p1", &words("group create --name bids --consensus bft --private --block-format 5"));
+    let made = net.at("p1", &words("group create --name bids --consensus bft --private"));
     let (id, mut seed) =
         (text(&made, "group_id"), Seed::parse(text(&made, "seed")).expect("a seed"));
     seed.group.encryption = quorate_ledger::chain::group::Encryption::Public;

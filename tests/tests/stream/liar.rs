@@ -58,16 +58,14 @@ fn block(data: &Value) -> String {
 /// A real group whose second block ends a view: the group, its views, and the data of its four blocks.
 async fn recorded() -> (Group, Value, Vec<Value>) {
     let mut cluster = peers(1).await;
-    let group = cluster.group_in(Some(4), "bft", "lies", &["p1"]).await;
+    let group = cluster.old_group("p1", OldGroup::of_format(4), |ledger| {
+        ledger.put("public:orders", "1001", "open");
+        ledger.renew();
+        ledger.put("public:orders", "1001", "paid");
+        ledger.put("public:orders", "1001", "closed");
+    });
+    let group = group.await;
     let (api, id) = (cluster.api("p1"), &group.id);
-    for line in [
-        format!("kv put public:orders 1001 open --group {id}"),
-        format!("consensus change {id} --producer {} --wait", group.owner().key),
-        format!("kv put public:orders 1001 paid --group {id}"),
-        format!("kv put public:orders 1001 closed --group {id}"),
-    ] {
-        shown(&api, &line);
-    }
     let path = format!("/api/v1/group/{id}/stream?from=genesis&type=block&proof=true&follow=false");
     let (mut events, mut blocks) = (api.events(&path).await.expect("a stream"), Vec::new());
     while let Some(event) = events.next().await.expect("it goes on") {

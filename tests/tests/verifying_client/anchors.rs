@@ -3,13 +3,14 @@
 use quorate_client::group::{Anchor, Error, Group, Level, Options, Position};
 use quorate_client::stream::{EventKind, FollowError, Follower, Selection};
 use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::proofs::{ProofFile, Reliance, Trust};
 use quorate_tests::prelude::*;
 
 use super::{Lie, MAP, World, changed};
 
 async fn world() -> World {
-    World::of(peers(1).await, "bft", Some(5)).await
+    World::new("bft").await
 }
 
 async fn anchor_of(api: &Api, group: &str) -> Anchor {
@@ -141,29 +142,26 @@ async fn only_the_producers_can_say_that_an_old_block_is_the_last() {
         );
     }
     world.tell(Lie::None);
-    let old =
-        quorate_cli::cluster::Group::create_in(Some(4), "bft", world.cluster.node("p1"), "old");
-    let old = old.await.expect("a group");
     assert!(world.open(&seed, fresh()).get(MAP, "1001").await.is_ok());
-    let mut client = world.open(&old.seed, fresh());
-    client.put(MAP, "1001", "open").await.expect("a receipt has no highest age");
-    assert_eq!(verdict(client.get(MAP, "1001").await), "stale");
     world.cluster.stop().await;
 }
 
 #[tokio::test]
 async fn clients_and_streams_cross_an_upgrade() {
-    let mut world = World::of(peers(1).await, "bft", Some(4)).await;
+    let mut world = world().await;
+    let old = world.cluster.old_group("p1", OldGroup::of_format(4), |ledger| {
+        let write = ledger.payload(&[(MAP, "1001", Some("open"))]);
+        ledger.send(ledger.sign(TrxType::MapWrite, &write, Some(b"first")));
+        ledger.post(&json!({ "format": 4 }));
+    });
+    let old = old.await;
+    world.groups[0] = (old.id, old.seed);
     let (api, (id, seed)) = (world.cluster.api("p1"), world.groups[0].clone());
     let (mut reader, mut writer) = (world.client(0, None), world.client(0, None));
-    let first = writer
-        .batch(&[super::Write::put(MAP, "1001", "open")], Some("first"))
-        .await
-        .expect("a write");
-    writer.post(&json!({ "format": 4 }), None).await.expect("a post");
-    reader.get(MAP, "1001").await.expect("a value");
-    let (stored, early) = (reader.seen().expect("a block"), anchor_of(&api, &id).await);
-    assert!(matches!(reader.entries(MAP).await, Err(Error::Unverifiable(_))));
+    assert!(matches!(reader.get(MAP, "1001").await, Err(Error::Unverifiable(_))));
+    // A client of release 0.7.0 has stored this position.
+    let early = anchor_of(&api, &id).await;
+    let stored = Position::from(early);
     let selection = Selection {
         seed: Seed::parse_verified(&seed).ok(),
         kinds: vec![EventKind::Post],
@@ -186,7 +184,7 @@ async fn clients_and_streams_cross_an_upgrade() {
         );
     }
     let again = writer.batch(&[super::Write::put(MAP, "1001", "open")], Some("first")).await;
-    assert_eq!(again.expect("the receipt of an old block").position, first.position);
+    assert_eq!(again.expect("the receipt of an old block").position.block, 1);
     let mut restarted =
         [stored, Position { anchor: None, ..stored }].map(|seen| world.client(0, Some(seen)));
     for client in restarted.iter_mut().chain([&mut reader]) {
@@ -212,58 +210,51 @@ async fn clients_and_streams_cross_an_upgrade() {
 #[test]
 #[ignore = "slow"]
 fn the_owner_with_an_old_copy_of_its_data_passes_no_later_anchor() {
-    for format in [4, 5] {
-        run(async {
-            let mut world = World::of(peers(2).await, "bft", Some(format)).await;
-            let (api, other, (id, seed)) =
-                (world.cluster.api("p1"), world.cluster.api("p2"), world.groups[0].clone());
-            let mut client = world.client(0, None);
-            client.put(MAP, "1001", "open").await.expect("a write");
-            world.cluster.take_copy("p1").await;
-            shown(&other, &format!("group join {seed}"));
-            status_when(&other, &id, "the genesis", |status| status["ready"] == true).await;
-            shown(&other, &format!("announce {id} --as producer --wait"));
-            let [own, second] =
-                [&api, &other].map(async |api| api.group(&id).await.expect("a group").user_pubkey);
-            let producers = format!("--producer {} --producer {}", own.await, second.await);
-            let head = status_of(&other, &id).await["head"].as_u64();
-            status_when(&api, &id, "the announcement", |status| status["head"].as_u64() >= head)
-                .await;
-            shown(&api, &format!("consensus change {id} {producers} --wait"));
-            client.put(MAP, "1001", "paid").await.expect("a write");
-            let (anchor, seen) = (anchor_of(&api, &id).await, client.seen());
+    run(async {
+        let mut world = World::of(peers(2).await, "bft").await;
+        let (api, other, (id, seed)) =
+            (world.cluster.api("p1"), world.cluster.api("p2"), world.groups[0].clone());
+        let mut client = world.client(0, None);
+        client.put(MAP, "1001", "open").await.expect("a write");
+        world.cluster.take_copy("p1").await;
+        shown(&other, &format!("group join {seed}"));
+        status_when(&other, &id, "the genesis", |status| status["ready"] == true).await;
+        shown(&other, &format!("announce {id} --as producer --wait"));
+        let [own, second] =
+            [&api, &other].map(async |api| api.group(&id).await.expect("a group").user_pubkey);
+        let producers = format!("--producer {} --producer {}", own.await, second.await);
+        let head = status_of(&other, &id).await["head"].as_u64();
+        status_when(&api, &id, "the announcement", |status| status["head"].as_u64() >= head).await;
+        shown(&api, &format!("consensus change {id} {producers} --wait"));
+        client.put(MAP, "1001", "paid").await.expect("a write");
+        let (anchor, seen) = (anchor_of(&api, &id).await, client.seen());
 
-            world.cluster.stop_node("p2").await;
-            world.cluster.set_back("p1").await;
-            world.cluster.restart("p1").await;
-            while anchor_of(&api, &id).await.head <= anchor.head.next() {
-                shown(&api, &format!("kv put {MAP} 1001 unpaid --group {id}"));
-            }
-            // The founder's seed has an anchor of the founder's own view, and the answer says what that is worth.
-            let forged =
-                world.client(0, None).get(MAP, "1001").await.expect("the forgery is well made");
-            assert_eq!(forged.value, Some(b"unpaid".into()));
-            assert!(matches!(forged.standing.rests_on[..], [Reliance::OneProducer(_)]));
+        world.cluster.stop_node("p2").await;
+        world.cluster.set_back("p1").await;
+        world.cluster.restart("p1").await;
+        while anchor_of(&api, &id).await.head <= anchor.head.next() {
+            shown(&api, &format!("kv put {MAP} 1001 unpaid --group {id}"));
+        }
+        // The founder's seed has an anchor of the founder's own view, and the answer says what that is worth.
+        let forged =
+            world.client(0, None).get(MAP, "1001").await.expect("the forgery is well made");
+        assert_eq!(forged.value, Some(b"unpaid".into()));
+        assert!(matches!(forged.standing.rests_on[..], [Reliance::OneProducer(_)]));
 
-            // A node that does not hear of the anchor answers from its own genesis.
-            for lie in [Lie::None, Lie::Request("anchor=".to_owned(), "x=".to_owned())] {
-                world.tell(lie);
-                let mut clients = vec![
-                    world.client(0, seen),
-                    world.open(&seed, Options { anchor: Some(anchor), ..Options::default() }),
-                ];
-                clients.extend(
-                    (format == 5).then(|| world.open(&anchor.to_string(), Options::default())),
-                );
-                for client in clients.iter_mut().chain([&mut client]) {
-                    let found = verdict(client.get(MAP, "1001").await);
-                    assert!(found == "false" || found == "stale", "format {format}: {found}");
-                }
-                assert!(
-                    streamed(&world.proxy, &world.groups[0], Some(Some(anchor))).await.is_err()
-                );
+        // A node that does not hear of the anchor answers from its own genesis.
+        for lie in [Lie::None, Lie::Request("anchor=".to_owned(), "x=".to_owned())] {
+            world.tell(lie);
+            let mut clients = [
+                world.client(0, seen),
+                world.open(&seed, Options { anchor: Some(anchor), ..Options::default() }),
+                world.open(&anchor.to_string(), Options::default()),
+            ];
+            for client in clients.iter_mut().chain([&mut client]) {
+                let found = verdict(client.get(MAP, "1001").await);
+                assert!(found == "false" || found == "stale", "{found}");
             }
-            world.cluster.stop().await;
-        });
-    }
+            assert!(streamed(&world.proxy, &world.groups[0], Some(Some(anchor))).await.is_err());
+        }
+        world.cluster.stop().await;
+    });
 }

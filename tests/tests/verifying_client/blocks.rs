@@ -22,7 +22,7 @@ fn without_failures(mut block: Block) -> Block {
 
 #[tokio::test]
 async fn a_node_can_change_no_item_or_result_of_a_block_whose_header_it_has_proved() {
-    let mut world = World::of(peers(1).await, "bft", Some(5)).await;
+    let mut world = World::new("bft").await;
     let mut group = world.client(0, None);
     let put = |key| Write::put(MAP, key, "paid");
     let writes = [put("a"), put("b").expecting(Some(b"open")), put("c")].map(|write| vec![write]);

@@ -11,9 +11,9 @@ use super::{Lie, MAP, World};
 
 #[test]
 fn concurrent_calls_share_batches_and_each_has_its_own_proved_outcome() {
-    for (format, signer) in [(5, None), (5, Some(Signer::generate())), (4, None)] {
+    for signer in [None, Some(Signer::generate())] {
         run(async {
-            let world = World::of(peers(1).await, "bft", Some(format)).await;
+            let world = World::new("bft").await;
             let options = Options { signer: signer.clone(), ..Options::default() };
             let group = world.open(&world.groups[0].1, options).shared();
             let posts = join_all((0..5).map(|_| group.post(json!({ "n": 1 })))).await;
@@ -22,7 +22,7 @@ fn concurrent_calls_share_batches_and_each_has_its_own_proved_outcome() {
                 .iter()
                 .map(|post| TrxId::from_canonical(&post.transaction_id).expect("an id"));
             let ids = BTreeSet::from_iter(ids);
-            assert!(ids.len() == 5 && ids.iter().all(|id| id.is_reserved() == (format == 5)));
+            assert!(ids.len() == 5 && ids.iter().all(TrxId::is_reserved));
             if let Some(signer) = &signer {
                 assert_eq!(posts[4].sender, Some(signer.key()));
             }
@@ -39,39 +39,35 @@ fn concurrent_calls_share_batches_and_each_has_its_own_proved_outcome() {
 
 #[test]
 fn a_node_cannot_pass_off_other_items_as_those_of_a_request() {
-    for format in [4, 5] {
-        run(async {
-            let world = World::of(peers(1).await, "bft", Some(format)).await;
-            let (mut group, posts) =
-                (world.client(0, None), [json!({ "n": 1 }), json!({ "n": 1 })]);
-            let first = group.post_all(&posts, Some("first")).await;
-            let ids = Vec::from_iter(
-                first.into_iter().map(|post| post.expect("it is final").transaction_id),
-            );
-            let mut lies = async |lie: Lie, key: &str| {
-                world.tell(lie);
-                let outcomes = group.post_all(&posts, Some(key)).await;
-                Vec::from_iter(outcomes.iter().map(|it| match it {
-                    Ok(_) => false,
-                    Err(Error::False(_)) => true,
-                    Err(other) => panic!("{other}"),
-                }))
-            };
-            let answer = |ids: [&String; 2]| Lie::Answer("/posts", json!({ "trx_ids": ids }));
-            assert_eq!(
-                lies(answer([&ids[0], &ids[1]]), "second").await,
-                [true, true],
-                "an earlier request"
-            );
-            assert_eq!(
-                lies(answer([&ids[0], &ids[0]]), "first").await,
-                [false, true],
-                "one post for two"
-            );
-            let changed = Lie::Request(r#"{"n":1}"#.to_owned(), r#"{"n":2}"#.to_owned());
-            assert_eq!(lies(changed, "third").await, [true, true], "other content");
-        });
-    }
+    run(async {
+        let world = World::new("bft").await;
+        let (mut group, posts) = (world.client(0, None), [json!({ "n": 1 }), json!({ "n": 1 })]);
+        let first = group.post_all(&posts, Some("first")).await;
+        let ids =
+            Vec::from_iter(first.into_iter().map(|post| post.expect("it is final").transaction_id));
+        let mut lies = async |lie: Lie, key: &str| {
+            world.tell(lie);
+            let outcomes = group.post_all(&posts, Some(key)).await;
+            Vec::from_iter(outcomes.iter().map(|it| match it {
+                Ok(_) => false,
+                Err(Error::False(_)) => true,
+                Err(other) => panic!("{other}"),
+            }))
+        };
+        let answer = |ids: [&String; 2]| Lie::Answer("/posts", json!({ "trx_ids": ids }));
+        assert_eq!(
+            lies(answer([&ids[0], &ids[1]]), "second").await,
+            [true, true],
+            "an earlier request"
+        );
+        assert_eq!(
+            lies(answer([&ids[0], &ids[0]]), "first").await,
+            [false, true],
+            "one post for two"
+        );
+        let changed = Lie::Request(r#"{"n":1}"#.to_owned(), r#"{"n":2}"#.to_owned());
+        assert_eq!(lies(changed, "third").await, [true, true], "other content");
+    });
 }
 
 #[test]

@@ -36,7 +36,7 @@ async fn stored(api: &Api, group: &str, act: &OwnersAct) -> Digest {
 
 #[tokio::test]
 async fn an_anchor_reads_and_writes_under_every_key_and_takes_no_other() {
-    let mut world = World::of(peers(2).await, "bft", Some(5)).await;
+    let mut world = World::of(peers(2).await, "bft").await;
     let (api, options) = (world.cluster.api("p1"), ProposalOptions::default());
     let created = api.create_consortium("trade", "test", "Alice").await.expect("a group").answer;
     let (id, anchor) = (created.group_id, created.anchor.expect("an anchor"));
@@ -131,7 +131,7 @@ async fn an_anchor_reads_and_writes_under_every_key_and_takes_no_other() {
 
 #[tokio::test]
 async fn a_signed_write_that_the_node_has_dropped_is_sent_again_only_under_a_new_key() {
-    let mut world = World::of(peers(2).await, "bft", Some(5)).await;
+    let mut world = World::of(peers(2).await, "bft").await;
     let (api, options) = (world.cluster.api("p1"), ProposalOptions::default());
     let created = api.create_consortium("trade", "test", "Alice").await.expect("a group").answer;
     let (id, anchor) = (created.group_id, created.anchor.expect("an anchor"));

@@ -11,7 +11,7 @@ fn sums_and_versions_are_proved() {
         [("bft", "m", None), ("bft", "m", Some(Signer::generate())), ("cft", MAP, None)]
     {
         run(async {
-            let mut world = World::of(peers(1).await, protocol, Some(5)).await;
+            let mut world = World::new(protocol).await;
             let is_signed = signer.is_some();
             let mut group =
                 world.open(&world.groups[0].1, Options { signer, ..Options::default() });

@@ -11,7 +11,7 @@ use super::{Lie, MAP, World};
 
 /// A group in which the key `a` has had these values, and the block and time of each write.
 async fn written(values: &[&str]) -> (World, Group, Vec<(u64, i64)>) {
-    let world = World::of(peers(1).await, "bft", Some(5)).await;
+    let world = World::new("bft").await;
     let (mut writer, mut writes) = (world.client(0, None), Vec::new());
     for value in values {
         let batch =

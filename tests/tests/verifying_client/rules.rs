@@ -14,7 +14,7 @@ fn refused(error: Error) -> RefusedByRule {
 
 #[tokio::test]
 async fn rules_and_their_refusals_are_proved() {
-    let mut world = World::of(peers(1).await, "bft", Some(5)).await;
+    let mut world = World::new("bft").await;
     let api = world.cluster.api("p1");
     let created = api.create_consortium("trade", "test", "Alice").await.expect("a group").answer;
     let anchor = created.anchor.expect("an anchor");
@@ -94,7 +94,7 @@ fn failed_check<T: std::fmt::Debug>(outcome: Result<T, Error>) -> String {
 
 #[tokio::test]
 async fn a_refusal_keeps_its_check_on_every_way_and_after_later_writes() {
-    let mut world = World::of(peers(1).await, "bft", Some(5)).await;
+    let mut world = World::new("bft").await;
     let api = world.cluster.api("p1");
     let created = api.create_consortium("trade", "test", "Alice").await.expect("a group").answer;
     let anchor = created.anchor.expect("an anchor");

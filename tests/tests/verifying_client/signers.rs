@@ -26,7 +26,7 @@ async fn send(api: &Api, trx: &Trx) -> Result<Value, ApiError> {
 async fn in_a_private_group_the_application_or_the_node_encrypts_to_the_readers() {
     let mut world = World::new("bft").await;
     let api = world.cluster.api("p1");
-    let create = words("group create --name bids --consensus bft --private --block-format 5");
+    let create = words("group create --name bids --consensus bft --private");
     let seed = world.cluster.at("p1", &create)["seed"].as_str().expect("a seed").to_owned();
     let id = Seed::parse_verified(&seed).expect("a seed").group.id;
     for (key, signer) in [("own", Some(Signer::generate())), ("node", None)] {
@@ -46,7 +46,7 @@ async fn in_a_private_group_the_application_or_the_node_encrypts_to_the_readers(
 
 #[tokio::test]
 async fn the_history_names_the_application_and_a_node_cannot_write_in_its_name() {
-    let mut world = World::of(peers(1).await, "bft", Some(5)).await;
+    let mut world = World::new("bft").await;
     let (api, (id, seed)) = (world.cluster.api("p1"), world.groups[0].clone());
     let file = world.cluster.file("shop.key");
     Signer::generate().save(&file).expect("a new file");

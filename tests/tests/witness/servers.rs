@@ -12,7 +12,7 @@ use quorate_tests::prelude::*;
 use super::{judged, metric_shows, post, recorded};
 
 async fn group_of(cluster: &Net) -> Group {
-    Group::create_in(Some(5), "bft", cluster.node("p1"), "books").await.expect("a group")
+    Group::create_of("bft", cluster.node("p1"), "books").await.expect("a group")
 }
 
 fn key_of(api: &Api, group: &str) -> String {
@@ -137,7 +137,7 @@ async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_dema
 async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewhere() {
     let mut cluster = peers(1).await;
     let group = group_of(&cluster).await;
-    let old = cluster.group_in(Some(4), "bft", "old", &["p1"]).await;
+    let old = cluster.old_group("p1", OldGroup::of_format(4), |_| {}).await;
     let (api, id) = (cluster.api("p1"), &group.id);
     post(&api, id, "first");
     let key = key_of(&api, "");

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::revision::Revision;
 
 use super::{MembersCommand, OwnerFlags, ProofFlags};
@@ -18,7 +17,7 @@ pub enum GroupCommand {
         /// Name, 2 to 100 characters.
         #[arg(long)]
         name: String,
-        /// Create a group that several parties share: bft, block format 5, closed, and governed by a majority of its
+        /// Create a group that several parties share: bft, closed, and governed by a majority of its
         /// partners. Add the other parties with `quorate group invite`.
         #[arg(long, requires = "founder")]
         consortium: bool,
@@ -39,13 +38,8 @@ pub enum GroupCommand {
         /// Omit this node's URL and token from the seed.
         #[arg(long)]
         no_chain_url: bool,
-        /// Block format (default: 5). Use 4 only if nodes or verifying clients of release 0.3 must take part. A group
-        /// of format 4 does not support rules for values, and its proofs disclose the group's key.
-        #[arg(long, value_name = "NUMBER")]
-        block_format: Option<u8>,
-        /// Revision of the logic with which nodes execute blocks of format 5 (default: the newest). Use 2 if nodes of
-        /// release 0.6 must be able to join, 1 for release 0.5, and 0 for release 0.4; `quorate group upgrade` raises
-        /// it later.
+        /// Revision of the logic with which nodes execute blocks (default: the newest). Use 3 if nodes or clients of
+        /// release 0.7 must take part; `quorate group upgrade` raises it later.
         #[arg(long, value_name = "NUMBER")]
         revision: Option<u8>,
     },
@@ -294,14 +288,10 @@ pub enum ConsensusCommand {
 pub struct UpgradeArgs {
     /// Id or name of the group.
     pub group: String,
-    /// Upgrade only to this format. Release 0.3 supports format 4, which has no revisions.
-    #[arg(long, value_name = "NUMBER", default_value_t = Format::NEWEST.0)]
-    #[arg(value_parser = clap::value_parser!(u8).range(2..=i64::from(Format::NEWEST.0)))]
-    pub block_format: u8,
-    /// Upgrade only to this revision. Release 0.6 supports revision 2, release 0.5 revision 1, and release 0.4
-    /// revision 0.
+    /// Upgrade only to this revision (default: the newest). Use 3 while nodes or clients of release 0.7 take part.
     #[arg(long, value_name = "NUMBER")]
-    #[arg(value_parser = clap::value_parser!(u8).range(0..=i64::from(Revision::NEWEST.0)))]
+    #[arg(value_parser = clap::value_parser!(u8)
+        .range(i64::from(Revision::OLDEST_OF_NEW_GROUPS.0)..=i64::from(Revision::NEWEST.0)))]
     pub revision: Option<u8>,
     /// Omit the blocks up to this one from the format 5 history. Use this only if no node stores them any more, because
     /// they can then never be proved from an anchor.
@@ -344,11 +334,6 @@ pub struct ChangeArgs {
     /// leader and no timeouts. `bft`: Mod-SMaRt, whose leader orders a post as soon as it arrives.
     #[arg(long, value_name = "NAME")]
     pub protocol: Option<String>,
-    /// Newest block format to use from now on. Default: the newest format up to 4 that all producers and the owner
-    /// support. The format can never be lowered. Use `1` to keep the group readable for nodes whose release does not
-    /// support format 2.
-    #[arg(long, value_name = "NUMBER")]
-    pub block_format: Option<u8>,
     /// How long the command waits, and the terms of its proposal.
     #[command(flatten)]
     pub owners: OwnerFlags,

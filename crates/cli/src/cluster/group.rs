@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
-use quorate_client::answers::quorum::{ChangeProof, ConsensusInfo, CreatedGroup, ShownBlock};
+use quorate_client::answers::quorum::{ChangeProof, ConsensusInfo, ShownBlock};
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use quorate_ledger::chain::consensus_change::ChangeResult;
 use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
@@ -64,25 +64,13 @@ impl Group {
 
     /// Creates a group with the protocol `poa` or `bft`.
     pub async fn create_of(protocol: &str, owner: &NodeProcess, name: &str) -> Result<Self> {
-        Self::create_in(None, protocol, owner, name).await
+        let created = owner.api().create_group(name, "quorate_dev", protocol, true).await?;
+        Self::of(created.group_id, created.seed, owner).await
     }
 
-    /// As [`Self::create_of`], in a block format other than that of new groups.
-    pub async fn create_in(
-        format: Option<u8>,
-        protocol: &str,
-        owner: &NodeProcess,
-        name: &str,
-    ) -> Result<Self> {
-        let body = serde_json::json!({
-            "group_name": name,
-            "consensus_type": protocol,
-            "encryption_type": "public",
-            "app_key": "quorate_dev",
-            "block_format": format,
-        });
-        let created: CreatedGroup = owner.api().post("/api/v1/group", &body).await?;
-        let mut group = Self { id: created.group_id, seed: created.seed, members: Vec::new() };
+    /// A group that this node has already, with the node as its only known member.
+    pub async fn of(id: String, seed: String, owner: &NodeProcess) -> Result<Self> {
+        let mut group = Self { id, seed, members: Vec::new() };
         group.add(owner).await?;
         Ok(group)
     }

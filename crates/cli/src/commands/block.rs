@@ -36,19 +36,15 @@ pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
         if block == 0 {
             return Err(of_genesis());
         }
-        let older = async || block_file(api, &group, block).await;
-        let mut file =
-            proof_file::fetch(api, &group, (Claimed::Block(block), proof), older).await?;
+        let mut file = proof_file::fetch(api, &group, Claimed::Block(block), proof).await?;
         // A file for an anchor is for a stranger, and stays small.
         if let Some(anchor) = proof.anchor {
             let report = proved(api, (&group, block), found.answer, (&file, anchor)).await?;
-            proof_file::write(&path, &file)?;
+            super::trx::write_json(&path, &file)?;
             return Ok(report);
         }
-        if !proof_file::has_key(&file) {
-            sealed_block::add(api, &group, block, &mut file).await?;
-        }
-        proof_file::write(&path, &file)?;
+        sealed_block::add(api, &group, block, &mut file).await?;
+        super::trx::write_json(&path, &file)?;
     }
     Ok(Report::plain(found.json))
 }
@@ -107,7 +103,7 @@ fn of_genesis() -> CliError {
 }
 
 /// The part of a proof file that leads back to the seed.
-pub(super) async fn views_file(api: &Api, group: &str) -> Result<ViewsFile> {
+async fn views_file(api: &Api, group: &str) -> Result<ViewsFile> {
     Ok(ViewsFile { group_id: Some(group.to_owned()), views: api.views(group).await?.encoded })
 }
 

@@ -81,12 +81,13 @@ enum ChangeDetail<'a> {
 pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
     match command {
         ConsensusCommand::Show { group } => show_current(api, &group).await,
-        ConsensusCommand::Change(args) => change(api, args, None).await,
+        ConsensusCommand::Change(args) => {
+            require_a_change(&args)?;
+            change(api, args, None).await
+        }
         ConsensusCommand::Renew { group, agreement_tick, owners } => {
             renewal::warn_of_takeover(api, &group).await;
-            // Only `group upgrade` changes the format.
-            let format = block_format(api, &group).await?;
-            keep_committee(api, &group, (format, None), agreement_tick, owners).await
+            keep_committee(api, &group, None, agreement_tick, owners).await
         }
         ConsensusCommand::Takeover(args) => takeover::run(api, args).await,
         ConsensusCommand::History { group } => history::run(api, &group).await,
@@ -188,7 +189,7 @@ fn voted_settings(committee: &Committee) -> Vec<String> {
 async fn keep_committee(
     api: &Api,
     group: &str,
-    (format, upgrade): (u8, Option<Upgrade>),
+    upgrade: Option<Upgrade>,
     agreement_tick: u64,
     mut owners: OwnerFlags,
 ) -> Result<Report> {
@@ -204,28 +205,29 @@ async fn keep_committee(
         agreement_tick,
         agreement_count: 10,
         protocol: None,
-        block_format: Some(format),
         owners,
     };
     change(api, args, upgrade).await
 }
 
+fn require_a_change(args: &ChangeArgs) -> Result<()> {
+    let named = [&args.producer, &args.add, &args.remove].into_iter().any(|keys| !keys.is_empty());
+    if named || args.protocol.is_some() || args.epoch_tick.is_some() {
+        return Ok(());
+    }
+    Err(CliError::usage("no change was specified").hint(
+        "`--add KEY` and `--remove KEY` change the committee; `quorate consensus change --help` lists the other flags",
+    ))
+}
+
 async fn change(api: &Api, args: ChangeArgs, upgrade: Option<Upgrade>) -> Result<Report> {
     let terms = ChangeOptions {
         protocol: args.protocol.clone(),
-        block_format: args.block_format,
+        block_format: upgrade.map(|_| Format::NEWEST.0),
         revision: upgrade.and_then(|upgrade| upgrade.revision),
         blank_up_to: upgrade.and_then(|upgrade| upgrade.blank_up_to),
         proposal: proposal::options(api, &args.group, &args.owners).await?,
     };
-    let named = [&args.producer, &args.add, &args.remove].into_iter().any(|keys| !keys.is_empty());
-    let has_terms = terms.protocol.is_some() || terms.block_format.is_some();
-    if !named && !has_terms && args.epoch_tick.is_none() {
-        return Err(CliError::usage("no change was specified").hint(
-            "`--add KEY` and `--remove KEY` change the committee; `quorate consensus change --help` lists the \
-             other flags",
-        ));
-    }
     let now = api.consensus(&args.group).await?;
     let change = ConsensusChange {
         producers: committee(now.keys(), &args)?,

@@ -30,7 +30,6 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
             consensus,
             private,
             no_chain_url,
-            block_format,
             revision,
         } => {
             let new = NewGroup {
@@ -39,11 +38,9 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
                 consensus: &consensus,
                 private,
                 chain_url: !no_chain_url,
-                block_format,
                 founder: founder.as_deref(),
             };
             let created = api.create_at(&new, revision).await?;
-            consensus::upgrade::require_revision(&created, revision)?;
             if let Some(founder) = founder {
                 return Ok(Some(founded(&created, &founder)));
             }

@@ -17,8 +17,7 @@ use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::json::RawJsonBuf;
-use quorate_ledger::proofs::anchored::KeyFact;
-use quorate_ledger::proofs::{Content, ProofFile, ProvedWrite, Trust, WriteFile};
+use quorate_ledger::proofs::{Content, ProofFile, Trust, WriteFile};
 use quorate_ledger::service::request::version_of;
 use quorate_ledger::state::MAX_VALUE;
 use serde::Serialize;
@@ -28,7 +27,7 @@ use super::idempotency::Key;
 use super::past::Reader;
 use super::tx::Certificate;
 use super::upload::{Once, Upload};
-use super::verified::{self, Checked, Verified};
+use super::verified;
 use super::verify::Marks;
 use crate::args::{Format, KvCommand, ReadFlags, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
@@ -212,10 +211,9 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
                     .get(&map, &key, Showing { format, show_version: false, reference })
                     .await;
             }
-            let trusted = (flags.anchor, certificate.as_ref());
-            let (answer, verified) = older_value(api, (&map, &key), answer, trusted).await?;
+            let answer = cft_value((&map, &key), answer, flags.anchor, certificate.as_ref())?;
             certificate.as_ref().map(Certificate::write).transpose()?;
-            return Ok(proven(&map, &key, &answer, &file, format)?.map(|it| it.with(&verified)));
+            return proven(&map, &key, &answer, &file, format);
         }
         KvCommand::Batch { ops, flags } => batch(&kv(&flags.target.group), &ops, &flags).await?,
         KvCommand::Import(args) => super::bulk::import::run(api, args).await?,
@@ -537,39 +535,36 @@ pub(super) fn print_value(value: &[u8]) {
     }
 }
 
-/// A node's answer with a file of a `cft` group or of block format 4. With an anchor or a certificate, the answer has
-/// only what that file proves.
-async fn older_value(
-    api: &Api,
+/// A node's answer with the proof of a `cft` group. With an anchor or a certificate, it has only what that file proves.
+fn cft_value(
     (map, key): (&str, &str),
     answer: ProvedValue,
-    (anchor, certificate): (Option<Anchor>, Option<&Certificate<'_>>),
-) -> Result<(ProvedValue, Option<Verified>)> {
-    let (fact, version, standing) = match (anchor, certificate) {
-        (None, None) => return Ok((answer, None)),
-        (Some(anchor), None) if !answer.proves_write_only() => {
-            let Checked { block, standing, facts } =
-                verified::check(api, &answer.proof, anchor, None).await?;
-            verified::require_present(&block, &anchor)?;
-            let [fact] = facts.keys() else { return Err(verified::other_proof()) };
-            (fact.clone(), None, Some((block.id.0, standing)))
-        }
-        _ => {
-            let service = certificate.map(|it| it.pem.clone());
-            let file: WriteFile = verified::read(&answer.proof)?;
-            let found = file.check(&Trust { service, ..verified::trust(anchor) });
-            let ProvedWrite { map, key, content, .. } = found.map_err(verified::refused)?;
-            let version = content.plain().map(version_of);
-            (KeyFact::unversioned(&map, &key, content), version, None)
-        }
-    };
-    if fact.map != map || fact.key != key.as_bytes() {
+    anchor: Option<Anchor>,
+    certificate: Option<&Certificate<'_>>,
+) -> Result<ProvedValue> {
+    // A node of release 0.7.0 still proves values in block format 4.
+    if !answer.proves_write_only() {
+        return Err(CliError::failed(
+            "the node's proof has an old format, which contains the group's key",
+        )
+        .hint("the owner can raise the block format with `quorate group upgrade GROUP`"));
+    }
+    if anchor.is_none() && certificate.is_none() {
+        return Ok(answer);
+    }
+    let service = certificate.map(|it| it.pem.clone());
+    let file: WriteFile = verified::read(&answer.proof)?;
+    let proved =
+        file.check(&Trust { service, ..verified::trust(anchor) }).map_err(verified::refused)?;
+    if proved.map != map || proved.key != key.as_bytes() {
         return Err(verified::other_proof());
     }
-    let value = fact.content.plain().map(|value| STANDARD.encode(value));
-    let unreadable = fact.content == Content::Unreadable;
-    let verified = standing.map(|(block, standing)| Verified::of(block, standing));
-    Ok((ProvedValue { value, unreadable, version, proof: answer.proof }, verified))
+    Ok(ProvedValue {
+        value: proved.content.plain().map(|value| STANDARD.encode(value)),
+        unreadable: proved.content == Content::Unreadable,
+        version: proved.content.plain().map(version_of),
+        proof: answer.proof,
+    })
 }
 
 /// Writes the proof in a node's answer to a file, and shows the value.
@@ -580,10 +575,7 @@ fn proven(
     file: &Path,
     format: Format,
 ) -> Result<Option<Report>> {
-    if !answer.proof.is_object() {
-        return Err(CliError::failed("the node returned no proof"));
-    }
-    super::proof_file::write(file, &answer.proof)?;
+    super::trx::write_json(file, &answer.proof)?;
     let value = answer.value.as_ref().and_then(|text| STANDARD.decode(text).ok());
     if format == Format::Human {
         match &value {
@@ -591,13 +583,9 @@ fn proven(
             None if answer.unreadable => eprintln!("the node cannot decrypt the value"),
             None => eprintln!("there is no key {key:?} in map {map:?}"),
         }
-        let is_write = answer.proves_write_only();
-        let trust = if is_write { "--service-cert FILE" } else { "--anchor ANCHOR" };
         let verify = super::advice::with_file(&["verify"], file);
-        eprintln!("wrote {}; check it with `{verify} {trust}`", file.display());
-        if is_write {
-            eprintln!("it proves this write to the key, but not that no later one exists");
-        }
+        eprintln!("wrote {}; check it with `{verify} --service-cert FILE`", file.display());
+        eprintln!("it proves this write to the key, but not that no later one exists");
         return Ok(None);
     }
     let state = KeyState {

@@ -11,11 +11,10 @@ use quorate_client::calls::ledger::Claimed;
 use quorate_client::calls::parallel::{ChainAction, Movement, NewValue};
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::parallel::{FINAL_MAP, key};
-use quorate_ledger::proofs::{CftFinalFile, FinalFile};
+use quorate_ledger::proofs::CftFinalFile;
 use quorate_replica::kv::Code;
 use serde_json::Value;
 
-use super::block::views_file;
 use super::{names, proof_file, proposal};
 use crate::args::{Format, OwnerFlags, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
@@ -101,7 +100,7 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         }
         ParaCommand::Proof { group, chain, height, out } => {
             let (file, settled) = proof(api, &group, &chain, height).await?;
-            proof_file::write(&out, &file)?;
+            super::trx::write_json(&out, &file)?;
             let human = format!(
                 "height {height} of {chain} is final since block {} of the group; `{} --anchor ANCHOR` proves it to \
                  others",
@@ -214,7 +213,6 @@ pub async fn proof(
 ) -> Result<(Value, FinalHeight)> {
     let settled = api.final_height(group, chain, height).await?;
     let record = chain.parse().map(|title| key(&title, &height.to_be_bytes())).unwrap_or_default();
-    let (title, height) = (chain.to_owned(), Some(height));
     if let Some(id) = &settled.transaction_id {
         let kv = KvApi::new(api.clone(), Some(group));
         let receipt = kv.receipt(id).await?.ok_or_else(|| {
@@ -222,20 +220,18 @@ pub async fn proof(
         })?;
         let entry = super::stream::entry(api, Some(group), id).await?;
         let (group_id, lineage) = (Some(group.to_owned()), Some(super::tx::lineage(&kv).await?));
-        let file = CftFinalFile { group_id, title, height, receipt, entry, lineage };
+        let file = CftFinalFile {
+            group_id,
+            title: chain.to_owned(),
+            height: Some(height),
+            receipt,
+            entry,
+            lineage,
+        };
         return Ok((to_json(&file), settled));
     }
-    let older = async || {
-        let written = api.written(group, settled.block_id).await?.encoded;
-        Ok(FinalFile { chain: views_file(api, group).await?, title, height, written })
-    };
-    let file = proof_file::fetch(
-        api,
-        group,
-        (Claimed::Value(FINAL_MAP, &record), Default::default()),
-        older,
-    )
-    .await?;
+    let claim = Claimed::Value(FINAL_MAP, &record);
+    let file = proof_file::fetch(api, group, claim, Default::default()).await?;
     Ok((file, settled))
 }
 

@@ -521,7 +521,7 @@ impl Reader<'_> {
 }
 
 pub(super) fn save(file: &Path, json: &Value, demand: &str) -> Result<()> {
-    proof_file::write(file, json)?;
+    super::trx::write_json(file, json)?;
     let name = file.display();
     let verify = super::advice::with_file(&["verify"], file);
     print_note(&format!("wrote {name}; check it with `{verify} --anchor ANCHOR{demand}`"));

@@ -182,6 +182,17 @@ pub fn status(status: &GroupStatus, absent: &[KnownMember]) -> String {
              blocks and to upgrade to block format 5"
         );
     }
+    if let Some(upgrade) = &status.upgrade {
+        let reason = if upgrade.required {
+            "the group has an old block format, and refuses posts, writes and new proofs until it is upgraded".to_owned()
+        } else {
+            format!("an upgrade to revision {} is available", upgrade.revision)
+        };
+        lines += &format!(
+            "\n{reason}: update all nodes and clients, then run `{}` as an owner",
+            inline(&upgrade.command)
+        );
+    }
     // Only `bft` needs this line: the role of a `cft` node already names the leader.
     if let Some((leader, blocks)) = status.leader.as_ref().zip(status.blocks()) {
         lines += &format!("\nleader: {leader}, regency {}", or_blank(blocks.regency));

@@ -14,13 +14,12 @@ use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::encoding::json::{RawJson, RawJsonBuf};
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::governance::RuleRefusal;
-use quorate_ledger::proofs::ReceiptFile;
 use quorate_ledger::proofs::anchored::Facts;
 use quorate_node::limits::MAX_TEXT;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
 
-use super::block::{first_block, views_file};
+use super::block::first_block;
 use super::bulk::posts;
 use super::idempotency::Key;
 use super::proof_file;
@@ -228,14 +227,14 @@ pub fn describe(result: &Value) -> String {
 }
 
 /// The result of an ordered trx. `None` for posts, which have no conditions, for blocks of format
-/// 1, and if the token may not read receipts.
+/// 1, and if the node gives no receipt because of the token's role or the group's old format.
 async fn result(api: &Api, group: &str, found: &ShownTrx) -> Result<Option<Outcome>> {
     if found.result.is_some() || found.trx.trx_type() == Some(TrxType::Post) {
         return Ok(found.result.clone());
     }
     match api.receipt(group, &found.trx.trx_id).await {
         Ok(proof) => Ok(proof.receipt.result.map(|proven| Outcome::Known(proven.result))),
-        Err(error) if error.status() == Some(403) => Ok(None),
+        Err(error) if matches!(error.status(), Some(403 | 409)) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }
@@ -321,7 +320,7 @@ async fn get(
 ) -> Result<Report> {
     let found = held(api, group, trx).await?;
     if let Some(path) = receipt {
-        proof_file::write(path, &receipt_of(api, (group, trx), proof).await?)?;
+        write_json(path, &proof_file::fetch(api, group, Claimed::Trx(trx), proof).await?)?;
     }
     // Only posts have a content. It is encrypted in the trx itself.
     let decrypted = match api.post_at(group, trx).await {
@@ -349,7 +348,7 @@ async fn proved(
         Some(limit) => in_block(api, group, id, limit).await?,
         None => held(api, group, id).await?,
     };
-    let file = receipt_of(api, (group, id), flags).await?;
+    let file = proof_file::fetch(api, group, Claimed::Trx(id), flags).await?;
     let Checked { block, standing, facts } =
         verified::check(api, &file, anchor, flags.nonce).await?;
     let item = match facts {
@@ -363,27 +362,11 @@ async fn proved(
     if let Some(result) = shown.result.clone().filter(|_| wait.is_some()) {
         return Err(WithoutEffect { trx_id: id, result, refused }.into());
     }
-    proof_file::write(path, &file)?;
+    write_json(path, &file)?;
     let post = item.plaintext.as_deref().filter(|_| item.trx.trx_type() == Some(TrxType::Post));
     let content = post.and_then(quorate_ledger::chain::post::json).map(RawJsonBuf::from);
     let trx = to_json(&Found { trx: shown, refused, verified });
     Ok(Report::exact(&Post { trx, content }, None))
-}
-
-/// The file for `verify receipt`, not verified.
-async fn receipt_of(api: &Api, (group, trx): (&str, &str), flags: ProofFlags) -> Result<Value> {
-    let older = async || receipt_file(api, group, trx).await;
-    proof_file::fetch(api, group, (Claimed::Trx(trx), flags), older).await
-}
-
-/// The file for `verify receipt` in block formats 1 to 4.
-async fn receipt_file(api: &Api, group: &str, trx: &str) -> Result<ReceiptFile> {
-    let found = api.receipt(group, trx).await?;
-    let chain = views_file(api, group).await?;
-    // A node lacks the write sets of some old blocks.
-    let written = api.written(group, found.receipt.header.id.0).await;
-    let written = written.map(|written| written.encoded).unwrap_or_default();
-    Ok(ReceiptFile { chain, trx_id: Some(trx.to_owned()), receipt: found.encoded, written })
 }
 
 /// The JSON of `trx list`.

@@ -6,16 +6,14 @@ use quorate_client::group::takeover_warnings;
 use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
 use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::chain::heads::Nonce;
-use quorate_ledger::proofs::anchored::{Facts, KeyFact, ProvedClaim};
+use quorate_ledger::proofs::anchored::{Facts, ProvedClaim};
 use quorate_ledger::proofs::link::LinkError;
-use quorate_ledger::proofs::{
-    BlockFile, Level, ProofError, ProofFile, ReceiptFile, Standing, TakenOver, Trust, ValueFile,
-};
+use quorate_ledger::proofs::{Level, ProofError, ProofFile, Standing, TakenOver, Trust};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::seed;
-use super::verify::{Marks, typed};
+use super::verify::typed;
 use crate::error::{CliError, Result};
 use crate::output::print_note;
 
@@ -68,7 +66,7 @@ pub const fn trust(anchor: Option<Anchor>) -> Trust {
     trust
 }
 
-/// Checks the file of a value, a map, a history, a trx or a block, in any block format. With a nonce the
+/// Checks the file of a value, a map, a history, a trx or a block. With a nonce the
 /// producers must have signed for it.
 pub async fn check(
     api: &Api,
@@ -76,35 +74,20 @@ pub async fn check(
     anchor: Anchor,
     nonce: Option<Nonce>,
 ) -> Result<Checked> {
-    let (marks, trust) = (Marks::of(file), Trust { nonce, ..trust(Some(anchor)) });
-    let checked = if marks.is(ProofFile::KIND) {
-        let file: ProofFile = read(file)?;
-        let proved = match file.check(&trust) {
-            // The change is encrypted. Like the key in a view chain, the node's seed only opens what the anchor's
-            // view has certified.
-            Err(ProofError::Link(_, LinkError::NeedsSeed(_))) => {
-                let url = api.seed(&anchor.group.to_string(), false).await?.seed;
-                file.check(&Trust { group: seed::trust(&url)?.group, ..trust })
-            }
-            proved => proved,
-        };
-        let ProvedClaim { block, standing, facts, .. } = proved.map_err(refused)?;
-        Checked { block, standing, facts }
-    } else if marks.is("quorate.value.v1") {
-        let found = read::<ValueFile>(file)?.check(&trust).map_err(refused)?;
-        let fact = KeyFact::unversioned(&found.proof.map, &found.proof.key, found.content);
-        let (block, facts) = (found.proof.header, Facts::Values(vec![fact]));
-        Checked { block, standing: found.standing, facts }
-    } else if marks.is("quorate.receipt.v1") {
-        let found = read::<ReceiptFile>(file)?.check(&trust).map_err(refused)?;
-        let facts = Facts::Item(Box::new(found.item()));
-        Checked { block: found.receipt.header, standing: found.standing, facts }
-    } else {
-        let found = read::<BlockFile>(file)?.check(&trust).map_err(refused)?;
-        Checked { block: found.block.header, standing: found.standing, facts: Facts::Block }
+    let trust = Trust { nonce, ..trust(Some(anchor)) };
+    let file: ProofFile = read(file)?;
+    let proved = match file.check(&trust) {
+        // The change is encrypted. Like the key in a view chain, the node's seed only opens what the anchor's
+        // view has certified.
+        Err(ProofError::Link(_, LinkError::NeedsSeed(_))) => {
+            let url = api.seed(&anchor.group.to_string(), false).await?.seed;
+            file.check(&Trust { group: seed::trust(&url)?.group, ..trust })
+        }
+        proved => proved,
     };
-    require_tied(&checked.standing, &anchor)?;
-    Ok(checked)
+    let ProvedClaim { block, standing, facts, .. } = proved.map_err(refused)?;
+    require_tied(&standing, &anchor)?;
+    Ok(Checked { block, standing, facts })
 }
 
 /// Refuses a proof that the node has not tied to the anchor although it could.

@@ -34,7 +34,7 @@ pub struct ConsensusChange {
 pub struct ChangeOptions {
     /// The new committee's protocol; `None` keeps the current one.
     pub protocol: Option<String>,
-    /// Newest format that its blocks may have; `None`: the newest up to 4 that all participants know.
+    /// `Some(5)` upgrades a group of an older block format. The only other choice is the format that the group has.
     pub block_format: Option<u8>,
     /// The revision to which the change raises the group; `None` keeps the current one.
     pub revision: Option<u8>,
@@ -57,8 +57,6 @@ pub struct NewGroup<'a> {
     pub private: bool,
     /// Whether the seed names the node's API.
     pub chain_url: bool,
-    /// `None`: the node's default.
-    pub block_format: Option<u8>,
     /// The name of the first partner, which makes the group a consortium.
     pub founder: Option<&'a str>,
 }
@@ -100,8 +98,8 @@ impl Api {
         self.create_at(group, None).await
     }
 
-    /// As [`Self::create`], with a revision in place of the node's newest. Nodes of release 0.4.0 can join only a group
-    /// of revision 0. They also ignore this argument, so the answer says which revision the group has.
+    /// As [`Self::create`], with a revision in place of the node's newest. The oldest that a new group can have is 3,
+    /// which nodes of release 0.7.0 can join.
     pub async fn create_at(
         &self,
         group: &NewGroup<'_>,
@@ -113,7 +111,6 @@ impl Api {
             "encryption_type": if group.private { "private" } else { "public" },
             "app_key": group.app_key,
             "include_chain_url": group.chain_url,
-            "block_format": group.block_format,
             "revision": revision,
         });
         if let Some(founder) = group.founder {

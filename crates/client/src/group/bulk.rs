@@ -152,12 +152,10 @@ impl Group {
             return if self.keys.is_keyless() { Err(NEEDS_KEYS) } else { Ok(None) };
         }
         // The tag of a batch follows from the group's key.
-        if self.keys.is_keyless()
-            || self.keys.is_private()
-            || (self.signer.is_some() && !self.proves_history().await)
-        {
+        if self.keys.is_keyless() || self.keys.is_private() {
             return Ok(None);
         }
+        self.require_current_format().await?;
         self.match_seen().await?;
         Ok(Some(Request {
             cipher: self.keys.first()?.clone(),
@@ -239,8 +237,7 @@ impl Group {
         };
         let has_condition =
             |writes: &[Write]| writes.iter().any(|it| it.condition != Condition::None);
-        // A receipt must be able to show whether a condition has held.
-        match self.prepare(key, batches.iter().any(|writes| has_condition(writes))).await {
+        match self.prepare(key).await {
             Err(Error::Unverifiable(_)) => return Ok(None),
             prepared => prepared?,
         };
@@ -262,7 +259,7 @@ impl Group {
                     checked => checked?,
                 }
             }
-            let payload = |writes: &Vec<Write>| encrypted(writes, &request.cipher, None, true);
+            let payload = |writes: &Vec<Write>| encrypted(writes, &request.cipher, None);
             let payloads = batches.iter().map(payload).collect::<Result<Vec<_>, Error>>()?;
             let items = self.final_batch(&signer, TrxType::MapWrite, &payloads, key).await?;
             items.into_iter().map(Ok).collect()

@@ -265,7 +265,7 @@ impl Group {
     pub(super) async fn latest_write(&mut self, map: &str, key: &[u8]) -> Result<Proved, Error> {
         let place = (map.to_owned(), key.to_vec());
         let known = self.cft.latest.get(&place).copied();
-        let file: WriteFile = match self.ask_proof((map, key), &[]).await {
+        let file: WriteFile = match self.ask_proof(map, key).await {
             Err(Error::Node(ApiError::Refused { status: 404, cause: None, .. })) => {
                 // A node that lacks the group answers the same, but fails here.
                 self.learn_certificate().await?;
@@ -312,7 +312,7 @@ impl Group {
     ) -> Result<Option<Outcomes>, Error> {
         let is_valid = |writes: &Vec<Write>| {
             Write::validate_all(writes, false).is_ok()
-                && writes.iter().all(|write| self.require_readable(&write.map).is_ok())
+                && writes.iter().all(|write| Self::require_readable(&write.map).is_ok())
         };
         if !batches.iter().all(is_valid) {
             return Ok(None);

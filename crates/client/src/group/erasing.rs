@@ -83,7 +83,7 @@ impl Group {
     async fn proved_erasure(&mut self, request: &Erase) -> Result<Committed, Error> {
         self.keys.before_write(&self.api, &mut self.trail).await?;
         let key = RequestKey::new(None, self.keys.is_keyless());
-        let id = self.prepare(&key.sent, false).await?;
+        let id = self.prepare(&key.sent).await?;
         let version = request.version.map(|it| format!("&version={it}")).unwrap_or_default();
         let path =
             self.path(&format!("app/erasures?{}{version}", named(&request.map, &request.key)));

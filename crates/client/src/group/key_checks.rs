@@ -15,11 +15,9 @@ impl Group {
         if self.has_key_checks || !writes.iter().any(Write::is_check) {
             return Ok(());
         }
-        if self.proves_history().await {
-            let (row, _) = Box::pin(self.trail.system_value(&self.api, GROUP, REVISION)).await?;
-            let revision = row.and_then(|row| row.first().copied()).map(Revision);
-            self.has_key_checks = revision.unwrap_or_default().has_key_checks();
-        }
+        let (row, _) = Box::pin(self.trail.system_value(&self.api, GROUP, REVISION)).await?;
+        let revision = row.and_then(|row| row.first().copied()).map(Revision);
+        self.has_key_checks = revision.unwrap_or_default().has_key_checks();
         if self.has_key_checks { Ok(()) } else { Err(Error::Unverifiable(NEEDS_REVISION)) }
     }
 }

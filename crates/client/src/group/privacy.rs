@@ -26,7 +26,7 @@ impl Group {
         writes: &[Write],
         repeated: Option<TrxId>,
     ) -> Result<(), Error> {
-        if self.keys.is_private() || !self.nodes_seal().await {
+        if self.keys.is_private() {
             return Ok(());
         }
         for write in writes {

@@ -109,10 +109,6 @@ impl Trail {
         &self.takeovers
     }
 
-    pub(super) fn earlier(&self) -> &[Anchor] {
-        &self.earlier
-    }
-
     /// Whether the anchor's view has format 5.
     pub(crate) fn proves_history(&self) -> bool {
         let kind = self.anchor().map(|anchor| anchor.kind);
@@ -332,13 +328,17 @@ impl Trail {
     }
 }
 
+pub(super) const OLD_FORMAT: Error = Error::Unverifiable(
+    "this call needs a block of format 5; the owner of an older group can run `quorate group upgrade`",
+);
+
 /// What a node's refusal of a proof means. `floor` is the head of the anchor.
 fn refusal(error: ApiError, floor: u64) -> Error {
     let ApiError::Refused { code, .. } = &error else { return error.into() };
     match code.as_str() {
         "behind" => Error::Stale(floor),
         "other_history" => Error::False(OTHER_HISTORY),
-        "old_format" => Error::Unverifiable("this call needs a group with a block of format 5"),
+        "old_format" => OLD_FORMAT,
         _ => error.into(),
     }
 }

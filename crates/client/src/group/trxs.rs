@@ -14,7 +14,7 @@ use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::json::parse_value;
 use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::proofs::anchored::{Facts, ProvedClaim};
-use quorate_ledger::proofs::{Content, ProvedItem, VerifiedViews};
+use quorate_ledger::proofs::{Content, ProvedItem};
 use quorate_ledger::state::sealed;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -25,7 +25,6 @@ use super::rules::{self, RefusedByRule};
 use super::signed::Signed;
 use super::{Committed, Error, Group, OTHER_REQUEST, Write, require};
 use crate::ApiError;
-use crate::answers::ledger::EncodedReceipt;
 use crate::answers::quorum::{AcceptedTrx, EncryptionKeys};
 use crate::calls::kv::Condition;
 use crate::calls::ledger::Claimed;
@@ -56,7 +55,7 @@ impl Group {
         self.keys.before_write(&self.api, &mut self.trail).await?;
         let readers = self.readers().await?;
         let key = RequestKey::new(idempotency_key, self.keys.is_keyless());
-        let own = self.prepare(&key.sent, false).await?;
+        let own = self.prepare(&key.sent).await?;
         let mut id = own;
         let signed = if let Some(signer) = self.signer.clone() {
             let text = content.to_string().into_bytes();
@@ -117,15 +116,14 @@ impl Group {
                  use a member's token",
             ));
         }
-        let own = self.prepare(&key.sent, has_condition).await?;
+        let own = self.prepare(&key.sent).await?;
         self.require_key_checks(writes).await?;
         let cipher = self.keys.first().ok().cloned();
         let mut id = own;
         let mut refused = None;
         let (patience, signed) = if let Some(signer) = self.signer.clone() {
             Box::pin(self.check_privacy(writes, idempotency_key.map(|_| id))).await?;
-            let (nodes_seal, cipher) = (self.nodes_seal().await, self.keys.first()?);
-            let payload = encrypted(writes, cipher, readers.as_deref(), nodes_seal)?;
+            let payload = encrypted(writes, self.keys.first()?, readers.as_deref())?;
             (PATIENCE, Some(Signed::new(signer, TrxType::MapWrite, id, payload, false)))
         } else {
             // The receipt decides the outcome, whatever the node says.
@@ -161,22 +159,10 @@ impl Group {
         outcome(item.result, has_condition, committed)
     }
 
-    /// Whether the producers seal the values, as from block format 5 on. [`Self::proves_history`] only presumes that format
-    /// if the caller demands witnesses.
-    pub(super) async fn nodes_seal(&mut self) -> bool {
-        self.trail.proves_history()
-            || (self.trail.trust().witnesses.is_none() && self.proves_history().await)
-    }
-
     /// The keys of a private group's readers, as the node names them; `None` in other groups. Only a signer needs them.
-    async fn readers(&mut self) -> Result<Option<Vec<EncryptPublicKey>>, Error> {
+    async fn readers(&self) -> Result<Option<Vec<EncryptPublicKey>>, Error> {
         if !self.keys.is_private() {
             return Ok(None);
-        }
-        if !self.proves_history().await {
-            return Err(Error::Unverifiable(
-                "before block format 5, a receipt cannot reveal the posts and encrypted maps of a private group",
-            ));
         }
         if self.signer.is_none() {
             return Ok(Some(Vec::new()));
@@ -190,15 +176,8 @@ impl Group {
     }
 
     /// Checks that a receipt will prove the trx with this idempotency key, and returns its id.
-    pub(super) async fn prepare(&mut self, key: &str, has_condition: bool) -> Result<TrxId, Error> {
-        let shows_result = |views: &VerifiedViews| {
-            !has_condition || views.all.last().is_some_and(|view| view.format.has_results())
-        };
-        if !self.proves_history().await && !shows_result(&self.views(shows_result).await?.1) {
-            return Err(Error::Unverifiable(
-                "blocks of format 1 do not prove whether a condition has held",
-            ));
-        }
+    pub(super) async fn prepare(&mut self, key: &str) -> Result<TrxId, Error> {
+        self.require_current_format().await?;
         self.match_seen().await?;
         if let (None, Some(id)) = (&self.signer, TrxId::of_open_key(key.as_bytes())) {
             return Ok(id);
@@ -254,24 +233,6 @@ impl Group {
 
     async fn item(&mut self, id: TrxId) -> Result<(ProvedItem, Committed), Error> {
         let transaction_id = id.to_string();
-        if !self.proves_history().await {
-            let receipt = self.ask::<EncodedReceipt>(&format!("receipt/{id}")).await?;
-            let receipt = receipt.encoded.decode("encoded")?;
-            if !receipt.header.format().proves_history() {
-                let verify = |views: &VerifiedViews| Ok(receipt.verify_among(&views.all)?);
-                let (position, standing) =
-                    self.certified((&receipt.header, &receipt.certificate, None), verify).await?;
-                self.accept_block(position, receipt.header.previous, &standing).await?;
-                let item = ProvedItem::of_receipt(&receipt, Some(&self.seed()?.cipher_key));
-                let (sender, standing) =
-                    (Some(item.trx.sender_pubkey.clone()), self.trail.inherit(standing));
-                return Ok((
-                    item,
-                    Committed { transaction_id, sender, version: None, position, standing },
-                ));
-            }
-            self.blocks.proves_history = Some(true);
-        }
         let (ProvedClaim { block, facts, standing, .. }, _) =
             self.trail.prove(&self.api, Claimed::Trx(&transaction_id), None).await?;
         let Facts::Item(item) = facts else { return Err(Error::False(OTHER_REQUEST)) };
@@ -300,20 +261,19 @@ pub(super) fn outcome(
     }
 }
 
-/// The payload of writes, with values encrypted with the group's key, or to the `readers` of a private group. If
-/// `nodes_seal`, they stay plain inside the trx, so that a receipt can disclose them without the group's key.
+/// The payload of writes, with values encrypted to the `readers` of a private group. In other groups they stay
+/// plain inside the trx, so that a receipt can disclose them without the group's key.
 pub(super) fn encrypted(
     writes: &[Write],
     cipher: &SymmetricKey,
     readers: Option<&[EncryptPublicKey]>,
-    nodes_seal: bool,
 ) -> Result<Vec<u8>, Error> {
     let payload = Write::payload(writes).convert_values(|map, key, plain| match readers {
         _ if !sealed::is_encrypted(map) => Ok(plain.to_vec()),
         Some(readers) => {
             sealed::seal_to(readers, map, key, plain).map_err(|_| Error::False(NO_READERS))
         }
-        None if nodes_seal && !sealed::looks_encrypted(plain) => Ok(plain.to_vec()),
+        None if !sealed::looks_encrypted(plain) => Ok(plain.to_vec()),
         None => Ok(sealed::seal(cipher, map, key, plain)),
     })?;
     Ok(payload.encode_to_vec())

@@ -9,8 +9,6 @@ use crate::error::{Result, lasting};
 /// Creates the kind of group in which a source is fastest, and in which an anchor alone serves an audit.
 pub const CREATE_GROUP: &str = "quorate group create --name NAME --consensus bft";
 
-/// The first block format with batches.
-const BATCH_FORMAT: u8 = 5;
 /// Bytes that encryption adds to a value in a private group, for the owner, the writer and the value's place.
 const PRIVATE_BYTES: usize = 400;
 /// Bytes that each approved user adds to that.
@@ -19,8 +17,6 @@ const READER_BYTES: usize = 98;
 /// How a group takes writes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Terms {
-    /// Whether its block format has no batches.
-    pub lacks_batches: bool,
     /// Bytes that its node adds to each value before it makes the transaction.
     pub growth: usize,
 }
@@ -35,13 +31,15 @@ pub async fn examine(job: &Job<'_>) -> Result<(Terms, Vec<String>)> {
     let (mut terms, mut warnings) = (Terms::default(), Vec::new());
     let change = format!("quorate consensus change {id} --protocol bft");
     if let Some(format) = blocks.block_format.filter(|format| !Format(*format).takes_batches()) {
-        terms.lacks_batches = true;
-        warnings.push(format!(
-            "warning: the group has block format {format}, so the source is many times slower. To start a new \
-             record, create a group with `{CREATE_GROUP}`. To keep this group, have its owner run `{change} \
-             --block-format {BATCH_FORMAT} --wait`; audits still need its --seed"
+        let hint = format!(
+            "have the group's owner run `quorate group upgrade {id}`; audits still need its --seed"
+        );
+        return Err(lasting(
+            format!("the group has block format {format}, which accepts no writes"),
+            hint,
         ));
-    } else if blocks.protocol.as_deref() == Some("poa") {
+    }
+    if blocks.protocol.as_deref() == Some("poa") {
         warnings.push(format!(
             "warning: in a poa group a change waits for the next epoch, by default up to a second. To avoid that, \
              have the group's owner run `{change} --wait`"

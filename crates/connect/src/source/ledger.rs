@@ -183,7 +183,7 @@ impl<'a> Ledger<'a> {
         Self {
             job,
             terms,
-            singles: Cell::new(terms.lacks_batches.then_some(1)),
+            singles: Cell::new(None),
             kv: KvApi::new(job.api.clone(), Some(&job.group)),
             queue: RefCell::default(),
             changed: Notify::new(),

@@ -9,7 +9,6 @@ use std::time::Duration;
 use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::chain::map_write::marker;
 use quorate_ledger::chain::view::Protocol;
-use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::encoding::revision::Revision;
@@ -47,9 +46,9 @@ impl Bench {
         Self { node, background, requests, _dir: dir }
     }
 
-    fn group(&self, consensus: Protocol, format: Option<Format>, encryption: Encryption) -> Store {
+    fn group(&self, consensus: Protocol, encryption: Encryption) -> Store {
         let name = "trips".to_owned();
-        let new = NewGroup { app_key: name.clone(), name, encryption, consensus, format };
+        let new = NewGroup { app_key: name.clone(), name, encryption, consensus, format: None };
         self.ready(self.background.block_on(self.node.create_group(new)).expect("a group"))
     }
 
@@ -156,22 +155,17 @@ impl Route {
 fn a_first_attempt_reads_its_group_only_to_look_for_an_earlier_list_or_to_plan_an_erasure() {
     use Route::{EraseByMark, EraseByRequest, Post, Posts, Write, Writes};
     let bench = Bench::new();
-    let format_5 = bench.consortium();
-    let format_4 = bench.group(Protocol::Bft, Some(Format::WITH_REFUSALS), Encryption::Public);
-    let cft = bench.group(Protocol::Cft, None, Encryption::Public);
+    let consortium = bench.consortium();
+    let cft = bench.group(Protocol::Cft, Encryption::Public);
     // The reads without a key, with a plain key, and with an open key whose plain key is unknown.
     // The comments give the numbers of release 0.6.0 where they differ.
     let cases = [
-        (&format_5, Post, [0, 0, 0]),
-        (&format_5, Posts, [0, 1, 1]), // 0, 2, 1
-        (&format_5, Write, [0, 0, 0]),
-        (&format_5, Writes, [0, 1, 1]), // 0, 2, 1
-        (&format_5, EraseByMark, [1, 2, 2]),
-        (&format_5, EraseByRequest, [1, 2, 2]), // 2, 3, 3
-        (&format_4, Post, [0, 0, 0]),
-        (&format_4, Posts, [0, 1, 1]), // 0, 2, 1
-        (&format_4, Write, [0, 0, 0]),
-        (&format_4, Writes, [0, 0, 0]), // 0, 1, 0
+        (&consortium, Post, [0, 0, 0]),
+        (&consortium, Posts, [0, 1, 1]), // 0, 2, 1
+        (&consortium, Write, [0, 0, 0]),
+        (&consortium, Writes, [0, 1, 1]), // 0, 2, 1
+        (&consortium, EraseByMark, [1, 2, 2]),
+        (&consortium, EraseByRequest, [1, 2, 2]), // 2, 3, 3
         (&cft, Write, [0, 0, 0]),
         (&cft, Writes, [0, 0, 0]),
     ];
@@ -185,22 +179,21 @@ fn a_first_attempt_reads_its_group_only_to_look_for_an_earlier_list_or_to_plan_a
         });
         assert_eq!(reads, expected, "case {case}: {route:?}");
     }
-    for group in [&format_5, &format_4].map(blocks) {
-        let now = crate::clock::now_ns();
-        let draft = group.author().draft(&mut rand::rng(), now, TrxType::MapWrite, &marker(), &[]);
-        let signed = group.author().sign(draft.expect("a draft"));
-        let send = async {
-            kv::send_signed(group, signed.trx.clone()).await.expect("accepted");
-        };
-        assert_eq!(bench.reads(send), 0);
-    }
+    let group = blocks(&consortium);
+    let now = crate::clock::now_ns();
+    let draft = group.author().draft(&mut rand::rng(), now, TrxType::MapWrite, &marker(), &[]);
+    let signed = group.author().sign(draft.expect("a draft"));
+    let send = async {
+        kv::send_signed(group, signed.trx.clone()).await.expect("accepted");
+    };
+    assert_eq!(bench.reads(send), 0);
 }
 
 #[test]
 fn a_producer_that_proposes_does_not_defer_gossiped_trxs() {
     let bench = Bench::new();
     let leader = bench.consortium();
-    let leaderless = bench.group(Protocol::Poa, None, Encryption::Public);
+    let leaderless = bench.group(Protocol::Poa, Encryption::Public);
     for group in [&leader, &leaderless].map(blocks) {
         assert_eq!(group.port().wake_for_trxs(Wake::AfterReadyTasks), Wake::AfterReadyTasks);
     }
@@ -211,7 +204,7 @@ fn a_producer_that_proposes_does_not_defer_gossiped_trxs() {
 #[ignore = "slow"]
 fn the_wait_for_a_read_does_not_count_as_a_wait_for_the_disk() {
     let bench = Bench::new();
-    let store = bench.group(Protocol::Bft, Some(Format::WITH_HISTORY), Encryption::Private);
+    let store = bench.group(Protocol::Bft, Encryption::Private);
     let busy = blocks(&store).read(|_| {
         std::thread::sleep(intake::PATIENCE + Duration::from_secs(1));
         Ok(())

@@ -309,6 +309,7 @@ impl Group {
 
     /// Orders a post of this node's member. Returns when it is durable on this node.
     pub async fn post(&self, payload: Vec<u8>) -> Result<TrxId, AskError> {
+        self.require_current_format().await?;
         let id = intake::fresh_id(self);
         intake::send(self, intake::Single { kind: TrxType::Post, id, unless: None, payload })
             .await?;
@@ -325,9 +326,17 @@ impl Group {
         self.port.context.load().views.last().map(|view| view.format)
     }
 
-    /// Whether blocks take batches. Formats never go back, so that then holds from now on.
-    pub(crate) fn takes_batches(&self) -> bool {
-        self.format().is_some_and(|format| format.takes_batches())
+    /// Refuses a post, a write or a new proof in a group of block formats 1 to 4, whose proofs contain the group key.
+    /// A group never returns to an older format, so the caller can rely on format 5 afterwards.
+    ///
+    /// Only requests to this node pass this check. The transactions and blocks of peers remain valid in every format.
+    pub async fn require_current_format(&self) -> Result<(), AskError> {
+        if self.format().is_some_and(Format::proves_history) {
+            return Ok(());
+        }
+        // The read fails with a better reason on a node that lacks the genesis, or has not reached its seed's anchor.
+        let format = Box::pin(self.read(|ledger| Ok(ledger.view()?.format))).await?;
+        if format.proves_history() { Ok(()) } else { Err(AskError::OldFormat(format)) }
     }
 
     /// Whether the pool takes further writes of this node's member.

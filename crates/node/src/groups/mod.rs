@@ -29,6 +29,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libp2p::PeerId;
+use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_p2p::limits::MAX_UNSIGNED_PACKET;
 use quorate_p2p::{Network, UnderWay, Unsigned};
@@ -102,6 +103,12 @@ pub enum AskError {
         /// The anchor's head.
         head: BlockId,
     },
+    /// The group has a block format before 5, in which the node refuses posts, writes and new proofs.
+    #[error(
+        "the group has block format {0}, and accepts no posts, writes or requests for proofs until its owner runs \
+         `quorate group upgrade`"
+    )]
+    OldFormat(Format),
     /// Too many requests wait.
     #[error("too many requests are waiting for this group")]
     Busy,
@@ -128,6 +135,7 @@ impl AskError {
             | Self::Clock(_)
             | Self::OtherHistory
             | Self::BeforeAnchor { .. }
+            | Self::OldFormat(_)
             | Self::Busy => false,
         }
     }

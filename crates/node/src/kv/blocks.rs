@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 
 pub use self::outcome::{item_at, status};
 pub use self::privacy::check_privacy;
-pub use self::values::{match_conditions, open, open_all, payload};
+pub use self::values::{open, open_all, payload, seal_batch};
 use super::call::Mode;
 use super::submit::authorize::may_send;
 use super::submit::{Content, Sent, Submission};
@@ -82,7 +82,7 @@ pub async fn call(
             let mut submission = Submission {
                 group,
                 caller,
-                items: vec![Content::Write(payload(group, &ops)?)],
+                items: vec![Content::Write(payload(&ops)?)],
                 is_list: false,
                 key: terms.idempotency,
                 may_batch: may_share && bulk::may_join_others(group, &ops, wait),

@@ -52,12 +52,12 @@ impl<C: Caller + Clone + 'static> Store<C> {
         let mut together = Vec::new();
         let mut is_batch = false;
         if let (Hosted::Group(group), [_, ..]) = (&self.group, &calls[..]) {
+            // The whole request fails, instead of each of its lines.
+            group.require_current_format().await?;
             let deadline = deadline(terms.timeout_ms);
             catch_up(group, &self.caller, None, terms.session, deadline).await?;
-            let as_lines = !must_batch && group.format().is_some_and(|it| !it.takes_batches());
-            together =
-                send_together(group, &self.caller, &calls, &mut key, as_lines, deadline).await;
-            is_batch = !as_lines && !matches!(together[0], Err(Error::NoBatch));
+            together = send_together(group, &self.caller, &calls, &mut key, deadline).await;
+            is_batch = !matches!(together[0], Err(Error::NoBatch));
         }
         // If an item runs out of budget, such a caller resends it itself.
         if must_batch {
@@ -124,8 +124,7 @@ pub(super) fn may_batch(group: &Group, ops: &[Op], wait: Wait) -> bool {
         let maps = || ops.iter().filter_map(Op::written_key).map(|(map, _)| map);
         !maps().chain([Coverage::ALL_MAPS]).any(has_rule) && !maps().any(has_index)
     };
-    group.takes_batches()
-        && (wait != Wait::Response || group.permissions().is_some_and(is_independent))
+    wait != Wait::Response || group.permissions().is_some_and(is_independent)
 }
 
 /// Whether a single write may share a batch with the writes of other requests. Those can make the batch too large for
@@ -152,19 +151,17 @@ pub(super) fn must_go_alone(answer: &Result<Answer, Error>) -> bool {
     }
 }
 
-/// Carries out writes that have no gets and equal terms as batches, and returns the answer to each. With `as_lines`, a
-/// first attempt under a key consists of single trxs instead. If the answers are [`Error::NoBatch`], nothing was sent.
-/// A retry leaves `key` in the form that its earlier attempt has used.
+/// Carries out writes that have no gets and equal terms as batches, and returns the answer to each. If the answers
+/// are [`Error::NoBatch`], nothing was sent. A retry leaves `key` in the form that its earlier attempt has used.
 pub(super) async fn send_together(
     group: &Arc<Group>,
     caller: &dyn Caller,
     calls: &[Call],
     key: &mut Option<IdempotencyKey>,
-    as_lines: bool,
     deadline: Instant,
 ) -> Vec<Result<Answer, Error>> {
     let wait = calls[0].wait();
-    let content = |call: &Call| payload(group, &call.ops).map_or(Content::Invalid, Content::Write);
+    let content = |call: &Call| payload(&call.ops).map_or(Content::Invalid, Content::Write);
     let mut submission = Submission {
         group,
         caller,
@@ -174,11 +171,7 @@ pub(super) async fn send_together(
         may_batch: calls.iter().all(|call| may_batch(group, &call.ops, wait)),
         deadline: (wait != Wait::Response).then_some(deadline),
     };
-    let sent = if as_lines && let Some(sent) = submission.send_lines().await {
-        sent
-    } else {
-        submission.send().await
-    };
+    let sent = submission.send().await;
     *key = submission.key;
     let mut answers = Vec::with_capacity(calls.len());
     for (line, (call, item)) in calls.iter().zip(&submission.items).enumerate() {

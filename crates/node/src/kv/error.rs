@@ -64,9 +64,6 @@ pub enum Error {
          the expected value, so the node has sent nothing"
     )]
     ClearCondition { map: String, key: String },
-    /// The group's block format has neither `add` nor versions.
-    #[error("`add` and versions require block format 5")]
-    NoEntries,
     /// The group's revision would ignore a check. The node has sent nothing.
     #[error("{}", quorate_ledger::chain::key_check::NEEDS_REVISION)]
     NoKeyChecks,
@@ -119,12 +116,7 @@ pub enum Error {
     /// At this position the key has a value that only other members of the private group can read.
     #[error("the value is not encrypted to this node's member")]
     Unreadable(Position),
-    /// The caller may not know the group's key, and so gets no proof.
-    #[error(
-        "before block format 5 a proof contains the group's key, which this token may not read"
-    )]
-    ProofShowsKey,
-    /// The group has block format 5, and gives no proof.
+    /// A `poa` or `bft` group gives no proof.
     #[error(transparent)]
     Unproved(#[from] Unproved),
     /// A `cft` group proves only the values of public maps.

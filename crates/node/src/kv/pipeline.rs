@@ -19,7 +19,7 @@ use crate::limits::{MAX_GATHERED_WRITES, MAX_OPENED_RESULTS};
 /// Carries out independent calls in any order. Each has a tag `T`, which comes back with its answer.
 ///
 /// A `cft` group takes all calls of one [`flush`](Self::flush) at once, and wakes no task for a single call. That
-/// costs a fraction of as many [`Store::call`]s. In block format 5, writes that arrive together share a batch.
+/// costs a fraction of as many [`Store::call`]s. In a `poa` or `bft` group, writes that arrive together share a batch.
 pub struct Pipeline<C, T> {
     store: Store<C>,
     /// Whether the caller is a [guest](guest::Guest), whose writes wait for a check in groups of any kind.
@@ -139,8 +139,7 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
         let deadline = deadline(first.terms.timeout_ms);
         begin_task(&mut self.tasks, async move {
             let (tags, calls): (Vec<T>, Vec<Call>) = calls.into_iter().unzip();
-            let answers =
-                bulk::send_together(&group, &caller, &calls, &mut None, false, deadline).await;
+            let answers = bulk::send_together(&group, &caller, &calls, &mut None, deadline).await;
             let mut ended = Ended { decided: Vec::new(), apart: Vec::new() };
             for ((tag, call), answer) in tags.into_iter().zip(calls).zip(answers) {
                 if bulk::must_go_alone(&answer) {

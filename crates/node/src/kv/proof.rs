@@ -5,21 +5,19 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::proofs::WriteFile;
 use quorate_ledger::proofs::anchored::ProofFile;
-use quorate_ledger::proofs::{Encoded, ValueFile, ViewsFile, WriteFile};
 use quorate_ledger::service::ccf::TxId;
 use quorate_ledger::service::ccf::entry::PUBLIC;
 use quorate_ledger::state::Maps as _;
 use quorate_replica::kv::check_ops;
 use serde::Serialize;
 
-use super::prover::{self, ProveError, Question, Subject, Unproved};
+use super::prover::{self, Question, Subject};
 use super::{
     COMMIT_WAIT_MS, Caller, Content, Error, Op, Position, Store, Terms, await_commit, blocks,
-    deadline,
 };
 use crate::groups::Hosted;
-use crate::groups::blocks::Group;
 use crate::groups::cft::{CftGroup, unexpected};
 use crate::stream::history::{Query, check_name, entries_of};
 use crate::stream::index::first_after;
@@ -42,31 +40,20 @@ pub struct Proved {
 #[serde(untagged)]
 #[allow(clippy::large_enum_variant, reason = "a read has only one, and most are the large kind")]
 pub enum Proof {
-    /// From block format 5 on: what the key has after a certified block.
+    /// In a `poa` or `bft` group: what the key has after a certified block.
     Anchored(ProofFile),
-    /// In block format 4: the same, with the view chain and so with the group's key.
-    Value(ValueFile),
     /// In a `cft` group: the latest write to the key.
     Write(WriteFile),
 }
 
-/// What the verifier has already, and a proof can leave out.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Known {
-    /// Its anchor. A proof of block format 5 begins there.
-    pub anchor: Option<Anchor>,
-    /// How many views its chain has. A proof of block format 4 has no chain if these are all.
-    pub views: Option<u64>,
-}
-
 impl<C: Caller> Store<C> {
-    /// Reads a key, and proves its value.
+    /// Reads a key, and proves its value. In a `poa` or `bft` group the proof begins at `anchor`.
     pub async fn prove(
         &self,
         map: &str,
         key: impl Into<Vec<u8>>,
         terms: Terms,
-        known: Known,
+        anchor: Option<Anchor>,
     ) -> Result<Proved, Error> {
         let key = key.into();
         let ops = vec![Op::Get { map: Arc::from(map), key: key.clone() }];
@@ -81,15 +68,8 @@ impl<C: Caller> Store<C> {
         check_ops(&ops, true, None)?;
         self.catch_up(&terms).await?;
         let subject = Subject::Values(vec![(map.to_owned(), key.clone())]);
-        let question = Question { anchor: known.anchor, ..Question::about(subject) };
-        let mut proven = prover::prove(group, question.clone()).await;
-        if let Err(Unproved::Ledger(ProveError::OldFormat(_))) = proven {
-            match Box::pin(self.prove_with_views(group, map, &key, &terms, known.views)).await? {
-                Some(proved) => return Ok(proved),
-                None => proven = prover::prove(group, question).await,
-            }
-        }
-        let proven = proven?;
+        let question = Question { anchor, ..Question::about(subject) };
+        let proven = prover::prove(group, question).await?;
         let stored = proven.state.as_ref().and_then(|state| state.get(map, &key));
         let version = proven.state.as_ref().and_then(|state| state.version(map, &key));
         Ok(Proved {
@@ -98,44 +78,6 @@ impl<C: Caller> Store<C> {
             version: version.map(|version| version.to_string()),
             proof: Proof::Anchored(ProofFile::new(group.id(), &proven.proof)),
         })
-    }
-
-    /// Proves a value in a group whose block format is older than 5. `None` if it has just been upgraded.
-    async fn prove_with_views(
-        &self,
-        group: &Group,
-        map: &str,
-        key: &[u8],
-        terms: &Terms,
-        known_views: Option<u64>,
-    ) -> Result<Option<Proved>, Error> {
-        let may_see_key = self.caller.may_see_key(group.id());
-        if !may_see_key && known_views.is_none() {
-            return Err(Error::ProofShowsKey);
-        }
-        blocks::reach_a_provable_head(group, deadline(terms.timeout_ms)).await?;
-        let (map, key) = (map.to_owned(), key.to_vec());
-        let read = group.read(move |ledger| {
-            let view = ledger.view()?;
-            if view.format.proves_history() {
-                return Ok(None);
-            }
-            let is_known = known_views == Some(view.number.0 + 1);
-            let views = if is_known { None } else { Some(ledger.view_chain()?) };
-            Ok(Some((ledger.prove(&map, &key)?, views)))
-        });
-        let Some((proof, views)) = read.await? else { return Ok(None) };
-        if views.is_some() && !may_see_key {
-            return Err(Error::ProofShowsKey);
-        }
-        let views = views.as_ref().map(Encoded::new).unwrap_or_default();
-        let chain = ViewsFile { group_id: Some(group.id().to_string()), views };
-        Ok(Some(Proved {
-            at: Position::Block(proof.header.id),
-            value: blocks::open(group, &proof.map, &proof.key, proof.value()),
-            version: None,
-            proof: Proof::Value(ValueFile { chain, proof: Encoded::new(&proof) }),
-        }))
     }
 }
 

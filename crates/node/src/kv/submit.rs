@@ -11,14 +11,13 @@
 //! 5. **Wait** for their block, if the caller wants to.
 //!
 //! A single request skips the lookup at first, because the group refuses a trx if it already has the id of either form of
-//! the key. Only a refusal makes the node look up and decide again (RTY-7). In a block format without batches, a list of
-//! writes does the same (`lines`). Any other list looks first, because an earlier attempt in another form has different ids.
+//! the key. Only a refusal makes the node look up and decide again (RTY-7). A list looks first, because
+//! an earlier attempt in another form has different ids.
 
 pub(super) mod authorize;
 mod content;
 mod earlier;
 mod error;
-mod lines;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -160,7 +159,7 @@ impl Submission<'_> {
         let form = match &known {
             Some(known) => known.attempt.form,
             None if !self.is_list => Form::Single,
-            None if self.may_batch && self.group.takes_batches() => Form::Batches,
+            None if self.may_batch => Form::Batches,
             None => Form::Lines,
         };
         let resealed = match &known {
@@ -238,7 +237,7 @@ impl Submission<'_> {
         });
         let mut sent = Vec::from_iter(sent);
         self.register(&mut sent)?;
-        let result = intake::send_all(self.group, sealed, Vec::new(), Instant::now()).await;
+        let result = intake::send_all(self.group, sealed, Instant::now()).await;
         self.conclude(sent, result)
     }
 

@@ -76,8 +76,8 @@ impl Node {
         self.create_group_at(new, Revision::NEWEST).await
     }
 
-    /// As [`Self::create_group`], with an earlier revision for members whose nodes lack the newest one. Only a group of
-    /// block format 5 has revisions.
+    /// As [`Self::create_group`], with an earlier revision for members whose nodes lack the newest one. It must be
+    /// at least [`Revision::OLDEST_OF_NEW_GROUPS`].
     pub async fn create_group_at(
         &self,
         new: NewGroup,
@@ -135,6 +135,15 @@ impl Node {
         if let Some(later) = revision.unknown() {
             return Err(NodeError::Unsupported(later.to_string()));
         }
+        let format = new.format.unwrap_or(Format::OF_NEW_GROUPS);
+        if format != Format::OF_NEW_GROUPS || revision < Revision::OLDEST_OF_NEW_GROUPS {
+            return Err(NodeError::Unsupported(format!(
+                "a new group needs block format {} and at least revision {}, not format {format} and revision \
+                 {revision}",
+                Format::OF_NEW_GROUPS,
+                Revision::OLDEST_OF_NEW_GROUPS
+            )));
+        }
         self.room()?;
         let keys = self.inner.keystore.group_keys(id)?;
         let genesis = GenesisBlock::build(&keys.member, id, now_ns());
@@ -153,7 +162,7 @@ impl Node {
         let record = GroupRecord {
             seed: seed.to_url()?,
             create: true,
-            format: new.format,
+            format: (!descriptor.consensus.is_service()).then_some(format),
             revision,
             joined: !founding,
             founding,

@@ -314,6 +314,13 @@ impl ApiError {
             .hint("see the node's log for details")
     }
 
+    /// The group has a block format before 5.
+    pub fn old_format(message: String) -> Self {
+        Self::new(StatusCode::CONFLICT, "old_format", message)
+            .cause(Cause::OldBlockFormat)
+            .hint(UPGRADE)
+    }
+
     /// Groups of this kind do not support this.
     pub fn wrong_protocol() -> Self {
         Self::new(StatusCode::BAD_REQUEST, "wrong_protocol", "this is not available in cft groups")
@@ -473,6 +480,7 @@ impl From<AskError> for ApiError {
                 .hint("get a new anchor from a member that you trust, and run `quorate restore --resume GROUP --anchor ANCHOR`"),
             AskError::BeforeAnchor { .. } => Self::unavailable("not_ready", message)
                 .hint("the node is catching up; `quorate group status` shows its progress"),
+            AskError::OldFormat(_) => Self::old_format(message),
             AskError::Busy => Self::new(StatusCode::TOO_MANY_REQUESTS, "busy", message)
                 .retry(1)
                 .hint("nothing was accepted; retry later"),

@@ -56,10 +56,6 @@ impl Caller for Authorization {
         self.posts_to(group)
     }
 
-    fn may_see_key(&self, group: GroupId) -> bool {
-        self.sees_key(group)
-    }
-
     fn member(&self) -> Option<quorate_crypto::member::MemberPublicKey> {
         self.grant()?.holder.as_ref()?.member.parse().ok()
     }

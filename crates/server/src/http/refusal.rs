@@ -18,7 +18,7 @@ use quorate_replica::blocks::api::CommandError;
 use quorate_replica::kv;
 use serde_json::{Value, json};
 
-use super::error::{OPEN, PRUNED_TRX, UPGRADE, challenge};
+use super::error::{OPEN, PRUNED_TRX, challenge};
 use super::headers::{TRANSACTION, tx_header};
 use super::visit;
 use crate::ApiError;
@@ -240,8 +240,7 @@ impl From<Error> for Refusal {
             Error::TooLarge { conditions: false, .. } => Self::too_large_for_a_block(),
             Error::TooLarge { .. } => Self::of(Code::RequestBodyTooLarge, message).cause(Cause::ConditionTooLarge).hint(
                 "each expected value counts towards the size of the transaction. For a large value, compare the \
-                 version instead, with If-Match or `--if-version`. Before block format 5, keep your own version number \
-                 under a second key, and compare that",
+                 version instead, with If-Match or `--if-version`",
             ),
             Error::ConditionFailed { ordered, current, .. } => {
                 let mut refusal = Self::of(Code::PreconditionFailed, message);
@@ -262,7 +261,6 @@ impl From<Error> for Refusal {
             }
             Error::NoKeyChecks => Self::new(StatusCode::CONFLICT, "NoKeyChecks", message, "nothing was written; \
                 an owner can raise the revision with `quorate group upgrade GROUP`"),
-            Error::NoEntries => Self::new(StatusCode::CONFLICT, "old_format", message, UPGRADE).cause(Cause::OldBlockFormat),
             Error::NoBatch => Self::new(StatusCode::CONFLICT, "NotABatch", message, "nothing was written; send them without batch=true")
                 .cause(Cause::NotABatch),
             Error::NotAWriter { id, block, .. } => {
@@ -328,10 +326,6 @@ impl From<Error> for Refusal {
                     `quorate group user add`";
                 Self::new(StatusCode::FORBIDDEN, "Unreadable", message, hint).seen(at)
             }
-            Error::ProofShowsKey => forbidden(
-                message,
-                "the owner can run `quorate group upgrade GROUP`; or use a token of a member: `quorate token create --member`",
-            ),
             Error::Unproved(Unproved::Group(error)) => error.into(),
             Error::Unproved(error) => {
                 let error = ApiError::from(error);

@@ -20,7 +20,7 @@ use quorate_client::answers::kv::ProvedValue;
 use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state;
 use quorate_node::kv::past::Past;
-use quorate_node::kv::{Answer, Content, Known, Op, Proved, TxStatus};
+use quorate_node::kv::{Answer, Content, Op, Proved, TxStatus};
 use serde_json::json;
 
 use super::marks::marks_in;
@@ -222,13 +222,6 @@ pub fn written(answer: &Answer, results: Option<&str>) -> Response {
     response
 }
 
-/// The parameters `anchor` and `views` of a request for a proof.
-fn known_of(query: &str) -> Result<Known, Refusal> {
-    let anchor = parameter(query, "anchor")?.map(anchor_of).transpose().map_err(refusal_of)?;
-    let views = parameter(query, "views")?.map(str::parse).transpose();
-    Ok(Known { anchor, views: views.map_err(|_| Refusal::parameter("views must be a number"))? })
-}
-
 async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
     let terms = terms_of(store, parts)?;
     let query = parts.uri.query().unwrap_or_default();
@@ -245,7 +238,9 @@ async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
         }
         Some("true") => {
             precondition::refuse_any(&parts.headers)?;
-            let proved = store.prove(map, key, terms, known_of(query)?);
+            let anchor =
+                parameter(query, "anchor")?.map(anchor_of).transpose().map_err(refusal_of)?;
+            let proved = store.prove(map, key, terms, anchor);
             let Proved { at, value, version, proof } = Box::pin(proved).await?;
             let (unreadable, mut proof) = (value == Content::Unreadable, json!(proof));
             if let Some(fields) = proof.as_object_mut() {

@@ -40,6 +40,7 @@ pub const ENCODING: Field = may("encoding", Word(schema::<Encoding>));
 pub const WHERE: Field = may("where", Texts);
 pub const AT: Field = may("at", Text);
 const WRITE: &[Field] = &[WAIT, TIMEOUT, may("expected", Text), may("absent", Boolean)];
+/// `views` has no effect. Clients of release 0.7.0 send it until they notice that their group has been upgraded.
 const READ: &[Field] =
     &[CONSISTENCY, AT, may("prove", Boolean), may("anchor", Text), may("views", Integer)];
 const RANGE: &[Field] = &[

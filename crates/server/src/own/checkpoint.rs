@@ -14,18 +14,14 @@ use crate::{ApiError, Context};
 
 /// `GET /api/v1/group/:gid/checkpoint`
 pub async fn latest(PathGroup(group): PathGroup) -> Result<Json<StoredState>, ApiError> {
-    let (proof, format) = group
-        .read(|ledger| Ok((ledger.state_proof(ledger.head()?)?, ledger.consensus()?.view.format)))
-        .await?;
-    let proof = proof.ok_or_else(|| {
-        let hint = if format.has_state_root() {
-            "a node stores its state every 256 blocks, or less often if the state is large"
-        } else {
-            "the owner can raise the block format with `quorate group upgrade GROUP`"
-        };
-        ApiError::missing("this node has no stored state yet that it can prove with a block")
-            .hint(hint)
-    })?;
+    group.require_current_format().await?;
+    let proof =
+        group.read(|ledger| ledger.state_proof(ledger.head()?)).await?.ok_or_else(|| {
+            ApiError::missing("this node has no stored state yet that it can prove with a block")
+                .hint(
+                    "a node stores its state every 256 blocks, or less often if the state is large",
+                )
+        })?;
     Ok(Json(StoredState {
         block_id: proof.checkpoint.header.id.0,
         size: proof.checkpoint.segments.size(),

@@ -44,6 +44,7 @@ pub async fn written(
     Path((_, block)): Path<(String, String)>,
 ) -> Result<Json<BlockWrites>, ApiError> {
     let id = block_id_of(&block)?;
+    group.require_current_format().await?;
     match group.read(move |ledger| ledger.written(id)).await {
         Ok(mut written) => {
             // Files for other members carry this answer, so it opens nothing that only readers may see.
@@ -100,6 +101,7 @@ pub async fn receipt(
     Path((_, trx_id)): Path<(String, String)>,
 ) -> Result<Json<EncodedReceipt>, ApiError> {
     let id = trx_id_of(&trx_id)?;
+    group.require_current_format().await?;
     match group.read(move |ledger| ledger.receipt(id)).await {
         Ok(receipt) => {
             let sender = &receipt.trx.sender_pubkey;

@@ -32,7 +32,6 @@ use quorate_node::kv;
 use quorate_node::kv::rules::chains::{self as rules, Chain, Ending};
 use quorate_node::node::NodeError;
 use quorate_node::stream::{StreamedLedger, final_height};
-use quorate_replica::blocks::api::CommandError;
 use quorate_replica::executor::parallel::assets::{self, ASSETS};
 use quorate_replica::executor::parallel::{self as records, Founded, commits, proposals};
 use quorate_replica::kv::Code;
@@ -231,7 +230,7 @@ async fn carry_out(
     if may_propose && matches!(item.action(), Create | Add | Remove | Issue) {
         let item = ParallelItem { group_id: group.id().to_string(), ..item };
         let ordered = govern::order(group, TrxType::Parallel, &item, govern::terms(pass, input)?);
-        return ordered.await.map_err(|error| refusal(group, error, None, false));
+        return ordered.await.map_err(|error| refusal(error, None, false));
     }
     govern::refuse_draft(input)?;
     if let Some(refused) = rules::foresee(group, &item.parts).await {
@@ -241,28 +240,19 @@ async fn carry_out(
         main_writes(&item).flat_map(|own| &own.entries).any(|write| is_reserved(&write.map));
     match parallel::submit(group, item).await {
         Ok(id) => Ok((id.to_string(), Proposed::default())),
-        Err((id, error)) => Err(refusal(group, error, Some(id), reserved)),
+        Err((id, error)) => Err(refusal(error, Some(id), reserved)),
     }
 }
 
 /// The group's refusals are texts, so this finds their cause. `reserved`: the trx writes a map of the system.
-fn refusal(group: &Hosted, error: AskError, id: Option<TrxId>, reserved: bool) -> ApiError {
-    let cause = match (group, &error) {
-        (Hosted::Group(group), AskError::Command(CommandError::Invalid(_))) => {
-            let format = group.port().context().views.last().map(|view| view.format);
-            let is_old = format.is_some_and(|format| !format.has_parallel_chains());
-            is_old.then_some(Cause::OldBlockFormat)
-        }
-        (_, AskError::Cft(error)) if reserved && error.code == Code::InvalidInput => {
-            Some(Cause::ReservedMap)
-        }
-        _ => None,
-    };
+fn refusal(error: AskError, id: Option<TrxId>, reserved: bool) -> ApiError {
+    let is_reserved_map =
+        reserved && matches!(&error, AskError::Cft(error) if error.code == Code::InvalidInput);
     let error = match id {
         Some(id) => ApiError::of_submission(error, id),
         None => error.into(),
     };
-    if cause.is_some() { error.cause(cause) } else { error }
+    if is_reserved_map { error.cause(Cause::ReservedMap) } else { error }
 }
 
 fn progress(status: &Status) -> ChainProgress {
@@ -506,7 +496,7 @@ pub async fn write(
     let own = own.ok_or_else(|| ApiError::invalid("entries is a required field"))?;
     let part = |title: String, writes| ParallelPart { title, writes: Some(writes) };
     let main = match (entries(&input, "main")?, &group) {
-        (Some(batch), Hosted::Group(group)) => Some(kv::match_conditions(group, batch).await?),
+        (Some(batch), Hosted::Group(group)) => Some(kv::seal_batch(group, batch).await?),
         (main, _) => main,
     };
     let main = main.map(|writes| part(String::new(), writes));

@@ -5,6 +5,9 @@ use axum::{Extension, Json};
 use quorate_client::answers::own::{
     self, AdmissionState, BlocksStatus, CftStatus, Clock, GroupStatus, KindStatus, Witness,
 };
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
@@ -72,6 +75,9 @@ pub async fn status(
                 pool: status.pool,
                 stalled: live.stalled.clone(),
                 clock: clock(status.last_update),
+                upgrade: view.zip(status.revision).and_then(|(view, revision)| {
+                    available_upgrade(id, Some(view.format), revision)
+                }),
                 group_id,
                 owner,
                 peers,
@@ -87,12 +93,13 @@ pub async fn status(
         Hosted::Cft(service) => {
             let live = service.live();
             let status = &live.status;
+            let revision = quorate_ledger::governance::revision(&live.governance);
             let kind = KindStatus::Cft(CftStatus {
                 node_id: status.node_id.to_string(),
                 role: live.role().map(str::to_owned),
                 committed_transaction_id: status.committed.to_string(),
                 last_transaction_id: status.last.to_string(),
-                revision: quorate_ledger::governance::revision(&live.governance).0,
+                revision: revision.0,
                 stopped: status.stopped.clone(),
             });
             GroupStatus {
@@ -107,6 +114,7 @@ pub async fn status(
                 pool: 0,
                 stalled: live.stalled.clone(),
                 clock: clock(live.updated_ns),
+                upgrade: available_upgrade(id, None, revision).filter(|_| !status.joining),
                 group_id,
                 owner,
                 peers,
@@ -120,6 +128,20 @@ pub async fn status(
             }
         }
     }))
+}
+
+/// A `cft` group has no `format`.
+fn available_upgrade(
+    group: GroupId,
+    format: Option<Format>,
+    revision: Revision,
+) -> Option<own::AvailableUpgrade> {
+    let required = format.is_some_and(|format| !format.proves_history());
+    (required || revision < Revision::NEWEST).then(|| own::AvailableUpgrade {
+        revision: Revision::NEWEST.0,
+        required,
+        command: format!("quorate group upgrade {group}"),
+    })
 }
 
 fn slow_leader(slow: SlowLeader) -> own::SlowLeader {

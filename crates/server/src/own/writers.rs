@@ -6,7 +6,6 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use prost::Message as _;
-use quorate_client::answers::error::Cause;
 use quorate_client::answers::own::{Writers, WritersChange, WritersRule, WritersVote};
 use quorate_ledger::encoding::proto::{TrxType, WritersItem};
 use quorate_ledger::governance::ListedWriter;
@@ -18,7 +17,6 @@ use quorate_replica::executor::writers::{authority, rules, votes, votes_needed};
 use super::govern::{self, DRAFT, Directory, EXPIRES_IN, MEMO, no_keys};
 use super::strings;
 use crate::http::access::Authorization;
-use crate::http::error::UPGRADE;
 use crate::http::group::PathGroup;
 use crate::http::input::{ExactInput, JsonInput, texts};
 use crate::http::route::{Endpoint, endpoint, may, must};
@@ -108,10 +106,6 @@ async fn change(
     let (item, terms) = (item_of(&Directory::of(&hosted), &input)?, govern::terms(&pass, &input)?);
     let (state, view) =
         group.read(|ledger| Ok((ledger.state()?.clone(), Arc::clone(ledger.view()?)))).await?;
-    if !view.format.has_writer_rules() {
-        let message = format!("rules about writers require block format 4, not {}", view.format);
-        return Err(ApiError::invalid(message).cause(Cause::OldBlockFormat).hint(UPGRADE));
-    }
     match govern::order(&hosted, TrxType::Writers, &item, terms).await {
         Ok((trx_id, proposed)) => Ok(Json(WritersChange { trx_id, proposed })),
         Err(AskError::Command(CommandError::Forbidden(_))) => {

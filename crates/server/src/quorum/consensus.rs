@@ -87,7 +87,8 @@ pub async fn update(
             return Err(ApiError::invalid(text).hint("lengths of ticks are in milliseconds"));
         }
     }
-    let contract = contract(&input)?;
+    let format = group.read(|ledger| Ok(ledger.view()?.format)).await?;
+    let contract = contract(&input, format)?;
     let wish = Wish {
         producers,
         start_from_epoch,
@@ -117,7 +118,7 @@ async fn upgrade_cft_group(
     pass: &Authorization,
     input: &JsonInput,
 ) -> Result<StartedChange, ApiError> {
-    let changes_more = contract(input)?
+    let changes_more = contract(input, Format::NEWEST)?
         != Contract { revision: revision(input)?, ..Contract::default() }
         || input.value("producer_pubkey").is_some();
     let Some(revision) = revision(input)?.filter(|_| !changes_more) else {
@@ -140,39 +141,41 @@ async fn upgrade_cft_group(
 }
 
 /// The protocol, the format of blocks and the revision that the caller asks for. Each may be missing.
-fn contract(input: &JsonInput) -> Result<Contract, ApiError> {
+fn contract(input: &JsonInput, current: Format) -> Result<Contract, ApiError> {
     let protocol = match input.text("protocol")? {
         absent if absent.is_empty() => None,
         name => Some(Protocol::from_name(&name).ok_or(CommandError::Protocol(name))?),
     };
-    let newest = Format::NEWEST;
-    let format = |number: u64| match u8::try_from(number) {
-        Ok(number) => Ok(Format(number)),
-        Err(_) => {
-            Err(ApiError::invalid(format!("block_format must be at most {newest}, not {number}")))
-        }
-    };
     Ok(Contract {
         protocol,
-        format: input.number("block_format")?.map(format).transpose()?,
+        format: block_format(input, current)?,
         blanked: input.number("blank_up_to")?.unwrap_or_default(),
         revision: revision(input)?,
     })
 }
 
+/// The block format that the caller asks for, if it names one: the newest, or the one that the group has.
+pub(super) fn block_format(input: &JsonInput, current: Format) -> Result<Option<Format>, ApiError> {
+    let Some(number) = input.number("block_format")? else { return Ok(None) };
+    let newest = Format::NEWEST;
+    match u8::try_from(number).map(Format) {
+        Ok(format) if format == newest || format == current => Ok(Some(format)),
+        _ => Err(ApiError::invalid(format!("block_format must be {newest}, not {number}"))
+            .hint("omit block_format; the older formats can only be upgraded")),
+    }
+}
+
 /// The revision that the caller asks for, if it names one.
 pub(super) fn revision(input: &JsonInput) -> Result<Option<Revision>, ApiError> {
-    let known = |number: u64| {
-        let revision = u8::try_from(number).map(Revision).ok().filter(|it| it.unknown().is_none());
-        revision.ok_or_else(|| {
-            ApiError::invalid(format!(
-                "revision must be at most {}, not {number}",
-                Revision::NEWEST
-            ))
-            .hint("a later revision needs a later release on this node")
-        })
-    };
-    input.number("revision")?.map(known).transpose()
+    let Some(number) = input.number("revision")? else { return Ok(None) };
+    let (oldest, newest) = (Revision::OLDEST_OF_NEW_GROUPS, Revision::NEWEST);
+    match u8::try_from(number).map(Revision) {
+        Ok(revision) if (oldest..=newest).contains(&revision) => Ok(Some(revision)),
+        _ => Err(ApiError::invalid(format!(
+            "revision must be from {oldest} to {newest}, not {number}"
+        ))
+        .hint("revision 3 is for nodes of release 0.7.0; a later revision needs a later release on this node")),
+    }
 }
 
 /// Reads the list of producers. It must not be empty or name a producer twice, and all but the

@@ -57,8 +57,7 @@ pub async fn create(
     })?;
     let encryption = Encryption::from_name(&encryption)
         .ok_or_else(|| ApiError::invalid("encryption_type must be one of [public private]"))?;
-    let format = genesis_format(&input, consensus)?;
-    let revision = genesis_revision(&input, consensus, format)?;
+    let revision = genesis_revision(&input, consensus)?;
     let (group, proposal) = match founder(&input, consensus)? {
         Some(founder) => {
             let founded =
@@ -66,7 +65,7 @@ pub async fn create(
             (founded.0, Some(founded.1))
         }
         None => {
-            let new = NewGroup { name, app_key, encryption, consensus, format };
+            let new = NewGroup { name, app_key, encryption, consensus, format: None };
             (ctx.node.create_group_at(new, revision).await?, None)
         }
     };
@@ -90,55 +89,24 @@ fn founder(input: &JsonInput, protocol: Protocol) -> Result<Option<Name>, ApiErr
         };
         return input.value("member_name").map_or(Ok(None), |_| Err(unused()));
     }
-    let format = Format::WITH_HISTORY;
-    if !protocol.elects_committees()
-        || input.number("block_format")?.is_some_and(|n| n != u64::from(format.0))
-    {
-        return Err(ApiError::invalid(format!(
-            "a consortium requires consensus_type bft and block_format {format}"
-        )));
+    if !protocol.elects_committees() {
+        return Err(ApiError::invalid("a consortium requires consensus_type bft"));
     }
     govern::name_of("member_name", &input.required_text("member_name")?).map(Some)
 }
 
-/// The block format for the genesis request. The request names none for the protocol's first format, as
-/// the releases that know only that format expect.
-fn genesis_format(input: &JsonInput, protocol: Protocol) -> Result<Option<Format>, ApiError> {
-    let Some(number) = input.number("block_format")? else {
-        return Ok((!protocol.is_service()).then_some(Format::OF_NEW_GROUPS));
-    };
-    if protocol.is_service() {
+/// The revision of a new group: the newest, unless the request names another.
+fn genesis_revision(input: &JsonInput, protocol: Protocol) -> Result<Revision, ApiError> {
+    if protocol.is_service() && input.number("block_format")?.is_some() {
         return Err(ApiError::invalid("a cft group has no blocks").hint("leave block_format out"));
     }
-    let (oldest, newest) = (protocol.first_format(), Format::NEWEST);
-    match u8::try_from(number).map(Format) {
-        Ok(format) if (oldest..=newest).contains(&format) => {
-            Ok((format > oldest).then_some(format))
-        }
-        _ => Err(ApiError::invalid(format!(
-            "block_format must be from {oldest} to {newest}, not {number}"
-        ))),
+    super::consensus::block_format(input, Format::NEWEST)?;
+    let revision = super::consensus::revision(input)?.unwrap_or(Revision::NEWEST);
+    if protocol.is_service() && revision != Revision::NEWEST {
+        let message = "a new cft group always has the newest revision";
+        return Err(ApiError::invalid(message).hint("leave revision out"));
     }
-}
-
-/// The revision of a new group with this format: the newest that it can have, unless the request names another.
-fn genesis_revision(
-    input: &JsonInput,
-    protocol: Protocol,
-    format: Option<Format>,
-) -> Result<Revision, ApiError> {
-    let has_revisions = format.is_some_and(Format::has_governance);
-    match super::consensus::revision(input)? {
-        None if has_revisions => Ok(Revision::NEWEST),
-        Some(_) if protocol.is_service() => {
-            Err(ApiError::invalid("a cft group has no revisions").hint("leave revision out"))
-        }
-        Some(asked) if asked > Revision::FIRST && !has_revisions => {
-            Err(ApiError::invalid(format!("revision {asked} needs block format 5"))
-                .hint("omit block_format or revision"))
-        }
-        asked => Ok(asked.unwrap_or(Revision::FIRST)),
-    }
+    Ok(revision)
 }
 
 /// `POST /api/v2/group/join`

@@ -123,7 +123,7 @@ async fn a_damaged_sole_copy_shows_in_the_status_and_is_read_again() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_removal_and_the_advice_of_revision_1_warn_of_what_a_damaged_node_would_lose() {
-    let mut firms = Consortium::create(2, "--consortium --as 'Alice GmbH' --revision 1").await;
+    let mut firms = Consortium::at_revision(2, 1).await;
     firms.admit("p2", "writer").await;
     firms.attach("p1", "invoice", &random(MIB + 1), FOR_BOB);
     let holdings = format!("/api/v1/group/{}/holdings?member={}", firms.id, firms.key("p2").await);

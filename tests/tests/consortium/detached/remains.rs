@@ -9,10 +9,9 @@ const MARK: &str = r#"{"quorate.erased":true}"#;
 
 impl Consortium {
     /// Alice on `p1` orders the group, and Bob on `p2` is a writer.
-    async fn with_a_writer(flags: &str) -> Self {
-        let mut firms = Self::create(2, &format!("--consortium --as 'Alice GmbH' {flags}")).await;
-        firms.admit("p2", "writer").await;
-        firms
+    async fn with_a_writer(mut self) -> Self {
+        self.admit("p2", "writer").await;
+        self
     }
 
     /// Writes a detached value to the map `files`, and returns its version.
@@ -32,7 +31,7 @@ impl Consortium {
 
 #[tokio::test]
 async fn no_way_in_calls_a_key_erased_while_a_version_remains() {
-    let mut firms = Consortium::with_a_writer("").await;
+    let mut firms = Consortium::found(1, 2).await.with_a_writer().await;
     firms.draft("p2", "7", "first");
     firms.draft("p1", "7", "corrected");
     let (status, answer) = firms.answer_of_alice("DELETE", "detached?map=files&key=7", "").await;
@@ -53,7 +52,7 @@ async fn no_way_in_calls_a_key_erased_while_a_version_remains() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn only_a_request_that_means_all_versions_erases_them() {
-    let mut firms = Consortium::with_a_writer("").await;
+    let mut firms = Consortium::found(1, 2).await.with_a_writer().await;
     let first = firms.draft("p1", "1", "draft");
     let last = firms.draft("p1", "1", "final");
     for (method, path, body) in [
@@ -96,7 +95,7 @@ async fn only_a_request_that_means_all_versions_erases_them() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn another_members_value_stays_and_a_reader_without_quota_erases_after_the_upgrade() {
-    let mut firms = Consortium::with_a_writer("--revision 1").await;
+    let mut firms = Consortium::at_revision(2, 1).await.with_a_writer().await;
     let version = firms.draft("p2", "1", "draft");
     firms.draft("p2", "2", "address");
     firms.draft("p2", "3", "phone");
@@ -123,7 +122,7 @@ async fn another_members_value_stays_and_a_reader_without_quota_erases_after_the
 #[tokio::test]
 #[ignore = "slow"]
 async fn the_library_says_what_remains_with_and_without_a_signer() {
-    let mut firms = Consortium::with_a_writer("").await;
+    let mut firms = Consortium::found(1, 2).await.with_a_writer().await;
     let anchor = field(&firms.at("p1", "group anchor trade"), "anchor").to_owned();
     let open = |signer| {
         let options = Options { signer, ..Options::default() };

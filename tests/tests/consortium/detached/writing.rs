@@ -133,7 +133,7 @@ async fn other_groups_refuse_by_name() {
     let mut firms = Consortium::create(1, "").await;
     firms.at("p1", "group create --name service --consensus cft");
     firms.at("p1", "group create --name hidden --consortium --as Alice --private");
-    firms.at("p1", "group create --name old --consortium --as Alice --revision 0");
+    firms.net.old_group("p1", OldGroup::of_revision(0), |ledger| ledger.found("Alice")).await;
     let kinds = [
         ("trade", "an open group"),
         ("service", "a cft group"),

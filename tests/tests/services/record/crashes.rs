@@ -166,7 +166,7 @@ async fn a_failover_leaves_no_gap_with_a_synchronised_slot_and_one_without() {
     let primary = Server::start_of(Release::Newest, settings).await;
     primary.execute(NOTES);
     let standby = primary.standby(&words("-R -C -S standby -d dbname=postgres")).await;
-    let mut record = Record::of(primary, "--consensus bft --block-format 5").await;
+    let mut record = Record::of(primary, "--consensus bft").await;
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", record.server.port, standby.port);
     record.url = format!("postgres://postgres@{hosts}/postgres");
     let source = record.keep_recording("--table notes");

@@ -22,17 +22,21 @@ impl Record {
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn the_commands_that_a_source_prints_lead_to_a_fast_group() {
-    let mut record = Record::of_notes("--consensus poa --block-format 4").await;
-    let said = record.once("--table notes").errors();
-    assert!(said.contains("block format 4, so the source is many times slower"), "{said}");
-    record.obey(&said, "quorate consensus change");
-    record.server.execute("insert into notes values (2)");
-    assert!(!record.once("").errors().contains("warning"));
+    let mut record = Record::of_notes("--consensus bft").await;
+    let old = record.net.old_group("p1", OldGroup::of_format(4), |ledger| {
+        ledger.post(&note("old"));
+    });
+    record.group = old.await.id;
+    record.anchor = shown(&record.net.api("p1"), "group anchor old").trim().to_owned();
+    let refused = record.try_once("--table notes");
+    fails(&refused, "block format 4");
+    record.obey(&refused.errors(), "quorate group upgrade");
+    assert!(!record.once("--table notes").errors().contains("warning"));
     let source = record.keep_recording("");
     let unseeded = record.audit("");
     fails(&unseeded, "requires --seed, even after an upgrade");
     assert_eq!(unseeded.status.code(), Some(2));
-    let seed = shown(&record.net.api("p1"), "group seed record");
+    let seed = shown(&record.net.api("p1"), "group seed old");
     record.audit(&format!("--seed {seed}")).succeeded();
     drop(source);
 
@@ -49,7 +53,7 @@ async fn the_commands_that_a_source_prints_lead_to_a_fast_group() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn a_private_group_records_and_proves_rows_but_an_anchor_does_not_open_its_events() {
-    let record = Record::of_notes("--private --consensus bft --block-format 5").await;
+    let record = Record::of_notes("--private --consensus bft").await;
     let source = record.keep_recording("--table notes");
     source.notes("an audit cannot use --anchor").await;
     record.comes_to("r1").await;

@@ -25,7 +25,7 @@ async fn the_printed_statements_prepare_a_server_that_demands_tls_and_a_password
     server.set("ssl_cert_file", &file("server.pem")).await;
     server.set("ssl", "on").await;
     let [ca, other] = ["ca.pem", "other.pem"].map(file);
-    let mut record = Record::of(server, "--consensus bft --block-format 5").await;
+    let mut record = Record::of(server, "--consensus bft").await;
     let url = format!("postgres://Led%20ger:secret@127.0.0.1:{}/postgres", record.server.port);
     let flags = format!("--table shop.notes --table shop.log --ca {ca}");
 
@@ -183,7 +183,7 @@ async fn a_node_runs_the_source_of_its_settings() {
     let url = server.url();
     let settings = [("source.group", "record"), ("source.url", &url), ("source.tables", "notes")];
     let net = peers_with(1, &settings).await;
-    let mut record = Record::at(server, net, "--consensus bft --block-format 5");
+    let mut record = Record::at(server, net, "--consensus bft");
     record.comes_to("r1").await;
     record.net.kill("p1");
     record.server.execute("insert into notes values (2)");

@@ -55,7 +55,7 @@ async fn the_events_are_those_of_wal2json() {
          create table high partition of parts for values from (10) to (20); \
          create publication shop for all tables",
     );
-    let record = Record::of(server, "--consensus poa --block-format 4").await;
+    let record = Record::of(server, "--consensus poa").await;
     record.once("--publication shop");
     record.server.ask("select pg_create_logical_replication_slot('other', 'wal2json')");
     for sql in [

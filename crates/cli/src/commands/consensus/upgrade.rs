@@ -1,6 +1,5 @@
 //! `quorate group upgrade`: a consensus change that keeps everything but the block format and the revision.
 
-use quorate_client::answers::quorum::CreatedGroup;
 use quorate_client::{Api, KvApi};
 use quorate_ledger::chain::consensus_change::ChangeResult;
 use quorate_ledger::chain::map_write::MARKERS;
@@ -28,45 +27,20 @@ pub(super) struct Upgrade {
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 struct Level {
     block_format: Format,
-    /// `None` on a node whose release knows no revisions.
-    revision: Option<Revision>,
+    revision: Revision,
 }
 
 impl Level {
     async fn of(api: &Api, group: &str) -> Result<Self> {
         let status = api.status(group).await?;
-        let blocks = status.blocks();
-        Ok(Self {
-            block_format: blocks.and_then(|it| it.block_format).map_or(Format::FIRST, Format),
-            revision: blocks.and_then(|it| it.revision).map(Revision),
-        })
-    }
-
-    /// What the command line asks of a group that has this level.
-    fn wanted(self, args: &UpgradeArgs) -> Result<Self> {
-        let format = Format(args.block_format);
-        let revision = match args.revision.map(Revision) {
-            None if format.has_governance() => self.revision.and(Some(Revision::NEWEST)),
-            None | Some(Revision::FIRST) => None,
-            Some(revision) if !format.has_governance() => {
-                return Err(CliError::usage(format!(
-                    "revision {revision} requires block format 5"
-                ))
-                .hint("omit --block-format or --revision"));
-            }
-            Some(_) if self.revision.is_none() => {
-                return Err(CliError::failed(NO_REVISIONS).hint("update the node first"));
-            }
-            asked => asked,
-        };
-        Ok(Self {
-            block_format: format.max(self.block_format),
-            revision: revision.max(self.revision),
-        })
+        let known = status.blocks().and_then(|blocks| blocks.block_format.zip(blocks.revision));
+        let (format, revision) = known.ok_or_else(|| {
+            CliError::failed("the node has not received the group's genesis yet")
+                .hint(format!("`quorate group status {group}` shows its progress"))
+        })?;
+        Ok(Self { block_format: Format(format), revision: Revision(revision) })
     }
 }
-
-const NO_REVISIONS: &str = "the node's release does not support revisions";
 
 #[derive(Serialize)]
 struct Upgraded<'a> {
@@ -82,10 +56,8 @@ pub async fn run(api: &Api, args: UpgradeArgs) -> Result<Report> {
         return super::upgrade_cft::run(api, &args, Revision(cft.revision)).await;
     }
     let before = Level::of(api, group).await?;
-    let wanted = before.wanted(&args)?;
-    if before.revision.is_none() && args.revision.is_none() {
-        print_note(&format!("{NO_REVISIONS}: update the node, then retry"));
-    }
+    let revision = args.revision.map_or(Revision::NEWEST, Revision).max(before.revision);
+    let wanted = Level { block_format: Format::NEWEST, revision };
     let upgraded = |level| Upgraded { group_id: group, level, changed: level != before };
     if wanted != before {
         let report = change(api, &args, before, wanted).await?;
@@ -100,7 +72,7 @@ pub async fn run(api: &Api, args: UpgradeArgs) -> Result<Report> {
         let message = format!(
             "the blocks have format {now}: a producer runs a release that does not support format {wanted}"
         );
-        let hint = "update the nodes of all producers, and retry; --block-format NUMBER selects an older format";
+        let hint = "update the nodes of all producers, and retry";
         return Err(CliError::failed(message).hint(hint).with(upgraded));
     }
     if now.revision < wanted.revision {
@@ -108,7 +80,7 @@ pub async fn run(api: &Api, args: UpgradeArgs) -> Result<Report> {
             producer during the upgrade, or the block was full";
         return Err(CliError::failed(message).hint("retry the command").with(upgraded(now)));
     }
-    if now.block_format != before.block_format && now.block_format.has_state_root() {
+    if now.block_format != before.block_format {
         // The request for a proof orders the first block of the new format. The node of a member that
         // may not write could not do that.
         let anchor = api.anchor(group).await.ok().map(|found| found.anchor);
@@ -123,7 +95,7 @@ pub async fn run(api: &Api, args: UpgradeArgs) -> Result<Report> {
 /// Makes the consensus change, or proposes it.
 async fn change(api: &Api, args: &UpgradeArgs, before: Level, wanted: Level) -> Result<Report> {
     let (group, mut owners) = (&args.group, args.owners.clone());
-    let revision = wanted.revision.filter(|_| wanted.revision > before.revision);
+    let revision = (wanted.revision > before.revision).then_some(wanted.revision);
     if let Some(revision) = revision {
         let warning = format!(
             "nodes up to release {} stop at the first block of revision {revision}, even if they only read. {}",
@@ -131,14 +103,14 @@ async fn change(api: &Api, args: &UpgradeArgs, before: Level, wanted: Level) -> 
             revision.advice_on_clients()
         );
         print_note(&format!("warning: {warning}{}", unasked(api, group).await));
-        // A node of release 0.4.0 leaves the revision out of a proposal's words, but shows its memo.
+        // The other owners read the memo before they approve.
         owners.memo.get_or_insert(warning);
     }
     let upgrade = Upgrade { revision: revision.map(|it| it.0), blank_up_to: args.blank_up_to };
-    let asked = (wanted.block_format.0, Some(upgrade));
-    let needs_hashes =
-        wanted.block_format.proves_history() && !before.block_format.proves_history();
-    keep_committee(api, group, asked, AGREEMENT_TICK, owners).await.map_err(|error| {
+    let needs_hashes = !before.block_format.proves_history();
+    let oldest = Revision::OLDEST_OF_NEW_GROUPS;
+    let has_choice = before.revision < oldest && oldest < wanted.revision;
+    keep_committee(api, group, Some(upgrade), AGREEMENT_TICK, owners).await.map_err(|error| {
         let ends_with = |result: ChangeResult| Detail::Result(result.as_str()).is_in(&error);
         if needs_hashes && ends_with(ChangeResult::Timeout) {
             error.hint(
@@ -146,9 +118,9 @@ async fn change(api: &Api, args: &UpgradeArgs, before: Level, wanted: Level) -> 
                  in their status), then retry. If no node has the first blocks any more, specify the last missing \
                  block with --blank-up-to",
             )
-        } else if needs_hashes && revision.is_some() && ends_with(ChangeResult::Failed) {
+        } else if has_choice && ends_with(ChangeResult::Failed) {
             let advice = error.hint.clone().unwrap_or_default();
-            error.hint(format!("{advice}; to upgrade only the block format, use --revision 0"))
+            error.hint(format!("{advice}; producers of release 0.7.0 support `--revision {oldest}`"))
         } else {
             error
         }
@@ -172,26 +144,15 @@ async fn unasked(api: &Api, group: &str) -> String {
 
 fn text(group: &str, before: Level, now: Level) -> String {
     let when = if now == before { "already" } else { "from now on" };
-    let revision = now.revision.filter(|_| now.block_format.has_governance());
-    let revision = revision.map(|it| format!(" and revision {it}")).unwrap_or_default();
-    let mut text =
-        format!("the blocks of group {group} have format {}{revision} {when}", now.block_format);
-    if now.block_format.proves_history() && !before.block_format.proves_history() {
+    let Level { block_format, revision } = now;
+    let mut text = format!(
+        "the blocks of group {group} have format {block_format} and revision {revision} {when}"
+    );
+    if block_format != before.block_format {
         text += &format!(
-            "\n  nodes before release 0.4 receive no further blocks, and verifying clients also require release \
-             0.4 or later\n  existing proof files remain valid with the existing seeds, and still contain the \
-             group's key\n  give auditors a new anchor: `quorate group anchor {group}`"
+            "\n  existing proof files remain valid with the existing seeds, and still contain the group's key\n  \
+             give auditors a new anchor: `quorate group anchor {group}`"
         );
     }
     text
-}
-
-/// Fails if a node has ignored the revision that `group create` has named.
-pub fn require_revision(created: &CreatedGroup, asked: Option<u8>) -> Result<()> {
-    if asked.is_none_or(|asked| asked == created.revision.unwrap_or(Revision::FIRST.0)) {
-        return Ok(());
-    }
-    let group = &created.group_id;
-    Err(CliError::failed(format!("{NO_REVISIONS}, and created the group {group} without one"))
-        .hint(format!("update the node, and run `quorate group upgrade {group}`")))
 }

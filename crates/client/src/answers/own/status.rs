@@ -38,6 +38,8 @@ pub struct GroupStatus {
     pub waiting_for: Option<Standstill>,
     pub clock: Clock,
     pub health: Health,
+    /// Null if the group has the newest block format and revision that this node supports.
+    pub upgrade: Option<AvailableUpgrade>,
     pub witnesses: Vec<Witness>,
     pub forks: Vec<FoundFork>,
     /// Only in a group that can have members and proposals.
@@ -102,6 +104,17 @@ pub struct BlocksStatus {
     pub refused: Option<String>,
     /// Why this node's member does not take part in a group of block format 5; null if it does.
     pub admission: Option<Admission>,
+}
+
+/// An upgrade of the group's block format or revision that its owners can make.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct AvailableUpgrade {
+    /// The revision that the group has afterwards.
+    pub revision: u8,
+    /// Whether the node refuses posts, writes and new proofs until then, as it does in block formats 1 to 4.
+    pub required: bool,
+    /// The command to run on an owner's node.
+    pub command: String,
 }
 
 /// A leader of a `bft` group that has kept transactions waiting for longer than the votes of the committee take.

@@ -112,6 +112,7 @@ pub async fn send(group: &Group, single: Single) -> Result<(), AskError> {
     let draft = draft.with_id(id);
     let may_share =
         kind == TrxType::MapWrite || (kind == TrxType::Post && group.intake.batches_posts);
+    // The barrier of a linearizable read is a write that the older formats still get.
     if may_share && group.format().is_some_and(Format::shares_signatures) {
         let submit = |answer| group.intake.signer.submit(draft, unless, answer);
         in_time(Instant::now(), Some(id), group.ask(submit, |_| Some(()))).await
@@ -139,7 +140,7 @@ pub async fn send_signed(group: &Group, trx: Trx) -> Result<TrxId, AskError> {
 pub enum Envelopes {
     /// Batches. With a key, the same payloads get the same ids at any time.
     Batches(Option<IdempotencyKey>),
-    /// Single trxs with these ids. They share a signature if the format allows that.
+    /// Single trxs with these ids, which share a signature.
     Singles(Vec<TrxId>),
 }
 
@@ -171,8 +172,7 @@ pub async fn seal(
     let growth = if is_private { age_overhead(readers.len()) } else { 0 };
     // The work holds the reservation, because it continues even if its caller gives up.
     let room = group.intake.reserve(&payloads, growth)?;
-    let is_quick = !is_private && group.takes_batches() && is_small(&payloads);
-    let shares_signatures = group.format().is_some_and(Format::shares_signatures);
+    let is_quick = !is_private && is_small(&payloads);
     let work = move || {
         let rng = &mut rand::rng();
         let trxs = match envelopes {
@@ -184,10 +184,7 @@ pub async fn seal(
                 for (payload, id) in payloads.iter().zip(ids) {
                     drafts.push(author.draft(rng, now_ns(), kind, payload, &readers)?.with_id(id));
                 }
-                match shares_signatures {
-                    true => author.sign_together(drafts),
-                    false => drafts.into_iter().map(|draft| author.sign(draft)).collect(),
-                }
+                author.sign_together(drafts)
             }
         };
         Ok(Sealed { trxs, _room: room })
@@ -198,20 +195,15 @@ pub async fn seal(
 /// Gives the group a list, and returns when it is durable on this node. The wait for the disk counts from `began`.
 ///
 /// # Errors
-/// [`CommandError::IdTaken`] if the group has one of the ids in `unless`; it has then accepted no trx. The same error if it
-/// had some of the list's own ids already; it has then accepted the other trxs. After any other refusal it has accepted none.
-pub async fn send_all(
-    group: &Group,
-    sealed: Sealed,
-    unless: Vec<TrxId>,
-    began: Instant,
-) -> Result<(), AskError> {
+/// [`CommandError::IdTaken`] if the group had some of the list's ids already; it has then accepted the other trxs.
+/// After any other refusal it has accepted none.
+pub async fn send_all(group: &Group, sealed: Sealed, began: Instant) -> Result<(), AskError> {
     let first = sealed.trxs.first().map(|trx| trx.id);
     let are_new = |reply| match reply {
         Reply::AcceptedAll { repeated } => Some(repeated.is_empty()),
         _ => None,
     };
-    let command = Command::SubmitAll(sealed.trxs, unless);
+    let command = Command::SubmitAll(sealed.trxs, Vec::new());
     match in_time(began, first, group.command(command, are_new)).await? {
         true => Ok(()),
         false => Err(CommandError::IdTaken { is_ordered: true }.into()),

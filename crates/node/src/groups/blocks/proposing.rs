@@ -6,9 +6,10 @@ use std::collections::VecDeque;
 use parking_lot::Mutex;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::blocks::api::{Command, Reply};
-use quorate_replica::blocks::govern::Request;
+use quorate_replica::blocks::govern::{Intent, Request};
 use quorate_replica::blocks::query::progress::Progress;
 
 use super::Group;
@@ -21,6 +22,14 @@ pub(super) type SentProposals = Mutex<VecDeque<(Digest, TrxId)>>;
 impl Group {
     /// See [`Command::Govern`].
     pub(crate) async fn govern(&self, request: Request) -> Result<Reply, AskError> {
+        // An old group may have to replace a dead producer before it can upgrade.
+        let concerns_committee = matches!(
+            request,
+            Request::Act(Intent::Change(_) | Intent::Item { kind: TrxType::Committee, .. }, _)
+        );
+        if !concerns_committee {
+            self.require_current_format().await?;
+        }
         let named = match &request {
             Request::Act(..) => None,
             Request::Vote(id, _) | Request::ApproveKey(id, _) => Some(*id),

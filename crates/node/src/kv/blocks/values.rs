@@ -1,6 +1,6 @@
 //! Turns operations into the entries of a MAP_WRITE trx, and encrypts and decrypts their values.
 //!
-//! From block format 5 on only the writers of private groups encrypt. Other values are sealed when they are executed.
+//! Only the writers of private groups encrypt. Other values are sealed when they are executed.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,14 +104,9 @@ pub async fn open_all(
     .await
 }
 
-/// Refuses the operations that the group's block format lacks, and a text that is no version of its values.
-fn check_supported(group: &Group, ops: &[Op]) -> Result<(), Error> {
-    for op in
-        ops.iter().filter(|op| matches!(op, Op::Add { .. }) || op.expected_version().is_some())
-    {
-        if !group.seals_in_execution() {
-            return Err(Error::NoEntries);
-        }
+/// Refuses a condition whose text is no version of this group's values.
+fn check_versions(ops: &[Op]) -> Result<(), Error> {
+    for op in ops {
         if let Some(version) = op.expected_version()
             && !version.parse().is_ok_and(|parsed: Version| parsed.to_string() == version)
         {
@@ -170,9 +165,9 @@ pub fn plain(ops: &[Op]) -> MapPayload {
 }
 
 /// The [`plain`] payload for a caller's operations, if a trx of the group can express them.
-pub fn payload(group: &Group, ops: &[Op]) -> Result<Arc<MapPayload>, Error> {
+pub fn payload(ops: &[Op]) -> Result<Arc<MapPayload>, Error> {
     check_ops(ops, false, None)?;
-    check_supported(group, ops)?;
+    check_versions(ops)?;
     let MapPayload { entries, checks } = plain(ops);
     if let Some(entry) = entries.iter().find(|entry| is_system(&entry.map)) {
         return Err(Error::SystemMap(entry.map.clone()));
@@ -203,27 +198,20 @@ pub struct Sealed {
 /// # Errors
 /// If they do not fit into a trx.
 pub async fn seal(group: &Arc<Group>, plain: Arc<MapPayload>) -> Result<Sealed, Error> {
-    let private = is_private(group);
-    let stays_plain = !private && group.seals_in_execution();
-    let needs_state =
-        |entry: &MapWrite| is_encrypted(&entry.map) && (private || entry.expected.is_some());
-    let (state, readers) =
-        if !stays_plain && plain.entries.iter().chain(&plain.checks).any(needs_state) {
-            let read = group.read(move |ledger| {
-                Ok((ledger.state()?.clone(), if private { ledger.readers()? } else { Vec::new() }))
-            });
-            read.await?
-        } else {
-            (State::new(), Vec::new())
-        };
-    compute(group, move |group| seal_in(group, &state, &readers, stays_plain, &plain)).await?
+    let needs_readers = is_private(group)
+        && plain.entries.iter().chain(&plain.checks).any(|entry| is_encrypted(&entry.map));
+    let (state, readers) = if needs_readers {
+        group.read(|ledger| Ok((ledger.state()?.clone(), ledger.readers()?))).await?
+    } else {
+        (State::new(), Vec::new())
+    };
+    compute(group, move |group| seal_in(group, &state, &readers, &plain)).await?
 }
 
 fn seal_in(
     group: &Group,
     state: &State,
     readers: &[String],
-    stays_plain: bool,
     plain: &MapPayload,
 ) -> Result<Sealed, Error> {
     let readers = readers.iter().filter_map(|reader| reader.parse().ok());
@@ -234,7 +222,7 @@ fn seal_in(
         if is_private(group) {
             sealed::seal_to(&readers, map, key, value)
                 .map_err(|error| Error::new(Code::InternalError, error.to_string()))
-        } else if stays_plain && !sealed::looks_encrypted(value) {
+        } else if !sealed::looks_encrypted(value) {
             Ok(value.to_vec())
         } else {
             Ok(sealed::seal(&group.descriptor().cipher_key, map, key, value))
@@ -245,7 +233,9 @@ fn seal_in(
     let mut seal_condition = |entry: &mut MapWrite, written: Option<&[u8]>| -> Result<(), Error> {
         let Some(expected) = entry.expected_value().map(<[u8]>::to_vec) else { return Ok(()) };
         let in_state = state.get(&entry.map, &entry.key);
-        if stays_plain || !expect_stored(group, state, entry, written.or(in_state.as_deref())) {
+        if !is_private(group)
+            || !expect_stored(group, state, entry, written.or(in_state.as_deref()))
+        {
             entry.expected = Some(encrypt(entry, &expected)?);
             must_fail = is_private(group);
         }
@@ -304,38 +294,22 @@ fn expect_stored(
     equal
 }
 
-/// Lets the conditions of a batch with plain values match encrypted values of this node's state. From format 5 on it
-/// treats the batch as any other write, because a private group takes no plain values.
-pub async fn match_conditions(
+/// Encrypts the group's part of a write to chains like any other write, because a private group accepts no plain values.
+pub async fn seal_batch(
     group: &Arc<Group>,
-    mut batch: MapWriteBatch,
+    batch: MapWriteBatch,
 ) -> Result<MapWriteBatch, AskError> {
     // The group refuses a longer batch.
-    let too_long = batch.entries.len() > MAX_MAP_WRITES;
-    if !too_long && group.seals_in_execution() {
-        let invalid = |why: String| AskError::from(CommandError::Invalid(why));
-        let payload = match seal(group, Arc::new(batch.entries.into())).await {
-            Ok(sealed) => sealed.payload,
-            Err(Error::Group(error)) => return Err(error),
-            Err(error) => return Err(invalid(error.to_string())),
-        };
-        return MapWriteBatch::decode(&payload[..]).map_err(|error| invalid(error.to_string()));
-    }
-    if too_long || batch.entries.iter().all(|entry| entry.expected.is_none()) {
+    if batch.entries.len() > MAX_MAP_WRITES {
         return Ok(batch);
     }
-    let state = group.read(|ledger| ledger.state().cloned()).await?;
-    compute(group, move |group| {
-        let mut written = BTreeSet::new();
-        for entry in &mut batch.entries {
-            if written.insert((entry.map.clone(), entry.key.clone())) {
-                let stored = state.get(&entry.map, &entry.key);
-                expect_stored(group, &state, entry, stored.as_deref());
-            }
-        }
-        batch
-    })
-    .await
+    let invalid = |why: String| AskError::from(CommandError::Invalid(why));
+    let payload = match seal(group, Arc::new(batch.entries.into())).await {
+        Ok(sealed) => sealed.payload,
+        Err(Error::Group(error)) => return Err(error),
+        Err(error) => return Err(invalid(error.to_string())),
+    };
+    MapWriteBatch::decode(&payload[..]).map_err(|error| invalid(error.to_string()))
 }
 
 /// The payload of a MAP_WRITE trx; `None` for other trxs.

@@ -199,7 +199,7 @@ impl<C: Caller> Store<C> {
                 Ok(mark) => {
                     if let Some(mark) = mark {
                         ops = [mark];
-                        submission.items = erasure(Some(payload(group, &ops)?));
+                        submission.items = erasure(Some(payload(&ops)?));
                     }
                     submission.send().await.map_err(of_write)?
                 }

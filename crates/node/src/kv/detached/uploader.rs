@@ -109,10 +109,7 @@ pub struct Uploader {
 
 impl Uploader {
     pub async fn of(group: &Arc<Group>) -> Result<Self, Error> {
-        // A group that can never have detached values needs no round of heads.
-        if group.format().is_some_and(|format| !format.has_governance()) {
-            Context::of(group)?;
-        }
+        group.require_current_format().await?;
         blocks::catch_up(group, &Local, Some(Consistency::Linearizable), None, deadline(None))
             .await?;
         let context = Context::of(group)?;

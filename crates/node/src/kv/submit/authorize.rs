@@ -12,6 +12,7 @@
 //!
 //! The server does not let such a token act as an owner or make announcements, whatever its role. For every caller, the node
 //! also refuses a write that would disclose a private value, reference a missing upload, or break a rule in every state.
+//! In a group of block formats 1 to 4 it refuses every item except an announcement.
 
 use std::sync::Arc;
 
@@ -51,6 +52,7 @@ impl Submission<'_> {
     /// Checks these items of the request against the current state.
     pub(super) async fn authorize(&self, items: &[&Content]) -> Result<(), SubmitError> {
         let Self { group, mut caller, .. } = *self;
+        group.require_current_format().await?;
         let kind = self.kind();
         if kind == TrxType::Post {
             return Ok(may_send(group, caller, kind, "", &[])?);
@@ -145,6 +147,9 @@ pub async fn check_parallel(
     caller: &dyn Caller,
     item: &ParallelItem,
 ) -> Result<(), Error> {
+    if let Hosted::Group(group) = group {
+        group.require_current_format().await?;
+    }
     if let Some(guest) = Guest::of(group, caller).await? {
         guest.check_parallel(item)?;
     }
@@ -166,6 +171,9 @@ pub async fn check_parallel(
 /// Writes that cannot be read pass, because the group refuses them and says why. Invalid key checks do not pass,
 /// because a group below revision 2 would ignore them.
 pub(super) async fn check_signed(group: &Group, trx: &Trx) -> Result<(), Error> {
+    if trx.trx_type() != Some(TrxType::Announce) {
+        group.require_current_format().await?;
+    }
     let Some(signer) = trx.sender() else { return Ok(()) };
     let mut uploads = References::default();
     let payloads = Vec::from_iter(trx.items().filter_map(|item| values::payload_of(group, &item)));

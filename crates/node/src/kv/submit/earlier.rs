@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use quorate_client::calls::bulk::KeysOfList;
+use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::{Trx, TrxType};
 use quorate_replica::blocks::query::progress::Progress;
@@ -31,7 +32,7 @@ async fn find(
     lines: Option<usize>,
 ) -> Result<Option<Attempt>, AskError> {
     let author = Arc::clone(group.author());
-    let has_batches = group.takes_batches();
+    let has_batches = group.format().is_some_and(Format::takes_batches);
     let attempt = group.read(move |ledger| {
         // Skips the ids that cannot exist. A list of posts becomes single trxs only before block format 5.
         let has_lines = kind != TrxType::Post || !ledger.began_with_history()?;

@@ -8,7 +8,6 @@ use quorate_node::kv::past::Unread;
 use quorate_node::kv::prover::{PageError, ProveError, Unproved};
 use serde_json::json;
 
-use super::UPGRADE;
 use crate::ApiError;
 use crate::http::refusal::Refusal;
 
@@ -23,9 +22,7 @@ impl From<Unproved> for ApiError {
         };
         match error {
             ProveError::Query(error) => error.into(),
-            ProveError::OldFormat(_) => {
-                conflict("old_format").cause(Cause::OldBlockFormat).hint(UPGRADE)
-            }
+            ProveError::OldFormat(_) => Self::old_format(message),
             ProveError::NoHeader => conflict("old_format").hint(
                 "this node could not get a block ordered: ask a node whose member has write access, or see \
                  `quorate group status GROUP`",

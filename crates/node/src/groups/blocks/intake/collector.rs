@@ -88,7 +88,7 @@ impl Intake {
 /// Whether [`collect`] accepts these payloads. The posts of a private group take so long to encrypt that each request
 /// needs a thread of its own.
 pub fn can_collect(group: &Group, kind: TrxType, payloads: &[Vec<u8>]) -> bool {
-    group.takes_batches() && !group.author().is_private(kind) && is_small(payloads)
+    !group.author().is_private(kind) && is_small(payloads)
 }
 
 /// Orders posts, or one write, in one batch with the items of other waiting requests.
@@ -147,7 +147,7 @@ async fn make_batches(group: Arc<Group>, kind: TrxType) {
             for id in ids.iter().filter(|_| kind == TrxType::MapWrite) {
                 awaited.push_back(group.await_trx(*id)?);
             }
-            Ok::<_, AskError>((ids, send_all(&group, sealed, Vec::new(), began).await))
+            Ok::<_, AskError>((ids, send_all(&group, sealed, began).await))
         };
         let submitted = submitted.await;
         let expected = callers.len() + collector.len();
