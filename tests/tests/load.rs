@@ -46,13 +46,15 @@ fn no_acknowledged_post_is_lost_when_all_producers_are_killed() {
 #[test]
 #[ignore = "slow"]
 fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
-    let line = "posts many maps --kill-all --nodes 1 --seconds 1 --under-way 200 --keys 10 --in-a-request 8";
-    let report = measured(line);
-    let runs = report["runs"].as_array().expect("runs");
-    assert_eq!(runs.len(), 3, "{report}");
-    for figures in runs.iter().map(|run| &run["figures"]) {
-        assert!(figures["posts"].as_u64() >= Some(8) && figures["lost"] == 0, "{figures}");
-        assert!(figures["receipts"].as_u64() > Some(0), "{figures}");
+    for (ways, count) in [("many --kill-all --seconds 4", 1), ("maps --seconds 1", 2)] {
+        let sizes = "--nodes 1 --under-way 200 --keys 10 --in-a-request 8";
+        let report = measured(&format!("posts {ways} {sizes}"));
+        let runs = report["runs"].as_array().expect("runs");
+        assert_eq!(runs.len(), count, "{report}");
+        for figures in runs.iter().map(|run| &run["figures"]) {
+            assert!(figures["posts"].as_u64() >= Some(8) && figures["lost"] == 0, "{figures}");
+            assert!(figures["receipts"].as_u64() > Some(0), "{figures}");
+        }
     }
 }
 
