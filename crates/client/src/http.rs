@@ -31,6 +31,8 @@ pub enum ApiError {
         reason: String,
         /// Why the TLS handshake has failed, if waiting does not help.
         tls: Option<tls::Failure>,
+        /// How the proxy of `HTTPS_PROXY` is involved, if the request needs it.
+        proxy: Option<ProxyFailure>,
     },
     /// The node refused.
     #[error("{message}")]
@@ -64,7 +66,16 @@ pub enum ApiError {
 impl ApiError {
     /// A connection that has ended or is silent, and may work again.
     pub(crate) fn lost(url: &str, reason: impl Into<String>) -> Self {
-        Self::Unreachable { url: url.to_owned(), reason: reason.into(), tls: None }
+        Self::Unreachable { url: url.to_owned(), reason: reason.into(), tls: None, proxy: None }
+    }
+
+    fn of_proxy(url: &str, failure: ProxyFailure, reason: impl Into<String>) -> Self {
+        Self::Unreachable {
+            url: url.to_owned(),
+            reason: reason.into(),
+            tls: None,
+            proxy: Some(failure),
+        }
     }
 
     /// A response without a field that its request has asked for.
@@ -91,8 +102,8 @@ impl ApiError {
     /// How the proxy of `HTTPS_PROXY` is involved, if the node is [unreachable](Self::Unreachable) through it.
     #[must_use]
     pub const fn proxy_failure(&self) -> Option<ProxyFailure> {
-        let Self::Unreachable { reason, .. } = self else { return None };
-        ProxyFailure::in_reason(reason.as_str())
+        let Self::Unreachable { proxy, .. } = self else { return None };
+        *proxy
     }
 
     /// Whether the node has dropped the trx that was asked for, so that waiting does not help.
@@ -362,15 +373,17 @@ impl Api {
     }
 
     pub(crate) fn unreachable(&self, error: &reqwest::Error) -> ApiError {
-        let way = if self.is_proxied == Ok(true) { proxy::THROUGH } else { "" };
+        let proxy = (self.is_proxied == Ok(true)).then_some(ProxyFailure::Connection);
+        let way = if proxy.is_some() { proxy::THROUGH } else { "" };
         let reason = innermost(error) + way;
         let tls = tls::Failure::among(error);
-        ApiError::Unreachable { url: self.base.clone(), reason, tls }
+        ApiError::Unreachable { url: self.base.clone(), reason, tls, proxy }
     }
 
     /// Sends a request with the token, and returns when the response headers have arrived.
     async fn open(&self, request: reqwest::RequestBuilder) -> Result<reqwest::Response, ApiError> {
-        self.is_proxied.map_err(|why| ApiError::lost(&self.base, why))?;
+        self.is_proxied
+            .map_err(|why| ApiError::of_proxy(&self.base, ProxyFailure::Invalid, why))?;
         let request = match &self.token {
             Some(token) => request.bearer_auth(token),
             None => request,
@@ -384,7 +397,10 @@ impl Api {
             Some(url) => Box::pin(proxy::tunnel_failure(url, &innermost(&error))).await,
             None => None,
         };
-        Err(refusal.map_or_else(|| self.unreachable(&error), |why| ApiError::lost(&self.base, why)))
+        Err(refusal.map_or_else(
+            || self.unreachable(&error),
+            |(failure, why)| ApiError::of_proxy(&self.base, failure, why),
+        ))
     }
 
     pub(crate) async fn within<T>(

@@ -35,8 +35,7 @@ impl ProxyFailure {
     /// Why the proxy has failed a request of another HTTP client that uses [`proxy_for_url`](crate::proxy_for_url),
     /// with a description. `None` if the error is about something else.
     pub async fn of_request(error: &reqwest::Error) -> Option<(Self, String)> {
-        let reason = tunnel_failure(error.url()?, &innermost(error)).await?;
-        Some((Self::in_reason(&reason)?, reason))
+        tunnel_failure(error.url()?, &innermost(error)).await
     }
 
     /// Whether a retry would fail in the same way. The node has not received the request.
@@ -65,39 +64,11 @@ impl ProxyFailure {
             }
         }
     }
-
-    /// Recognises the reasons that this module writes. The failure is not a field of `ApiError::Unreachable`, because
-    /// programs construct and destructure that variant.
-    pub(crate) const fn in_reason(reason: &str) -> Option<Self> {
-        if contains_at(reason, 0, INVALID) {
-            Some(Self::Invalid)
-        } else if contains_at(reason, 0, REFUSES_LOGIN) {
-            Some(Self::Login)
-        } else if contains_at(reason, 0, FORBIDS) {
-            Some(Self::Forbidden)
-        } else if contains_at(reason, reason.len().saturating_sub(THROUGH.len()), THROUGH) {
-            Some(Self::Connection)
-        } else {
-            None
-        }
-    }
-}
-
-/// Whether `part` is at this byte offset of `text`. `ApiError::may_pass` is `const`, and `str::starts_with` is not.
-const fn contains_at(text: &str, offset: usize, part: &str) -> bool {
-    if text.len() < offset + part.len() {
-        return false;
-    }
-    let mut index = 0;
-    while index < part.len() && text.as_bytes()[offset + index] == part.as_bytes()[index] {
-        index += 1;
-    }
-    index == part.len()
 }
 
 /// Why the proxy has not opened a tunnel to `url`; `None` if `cause`, the innermost error of a request, is about
 /// something else.
-pub(crate) async fn tunnel_failure(url: &Url, cause: &str) -> Option<String> {
+pub(crate) async fn tunnel_failure(url: &Url, cause: &str) -> Option<(ProxyFailure, String)> {
     // The HTTP library exposes the answer to its CONNECT only as these texts.
     let status = match cause {
         "tunnel error: proxy authorization required" => 407,
@@ -106,10 +77,13 @@ pub(crate) async fn tunnel_failure(url: &Url, cause: &str) -> Option<String> {
     };
     Some(match status {
         // Tinyproxy answers a wrong password with 401.
-        401 | 407 => format!("{REFUSES_LOGIN} with status {status}"),
+        401 | 407 => (ProxyFailure::Login, format!("{REFUSES_LOGIN} with status {status}")),
         200..=299 => return None,
-        408 | 429 | 500.. => format!("the connection fails with status {status}{THROUGH}"),
-        _ => format!("{FORBIDS} with status {status}"),
+        408 | 429 | 500.. => (
+            ProxyFailure::Connection,
+            format!("the connection fails with status {status}{THROUGH}"),
+        ),
+        _ => (ProxyFailure::Forbidden, format!("{FORBIDS} with status {status}")),
     })
 }
 

@@ -59,15 +59,12 @@ async fn a_refusal_of_the_proxy_is_final_and_its_advice_is_about_the_proxy() {
         }
         assert!(status != 407 || requests.len() == 1, "{requests:?}");
 
-        let (_, reason) = message.split_once("8002: ").expect("a reason");
-        let error =
-            ApiError::Unreachable { url: String::new(), reason: reason.to_owned(), tls: None };
-        assert_eq!(error.proxy_failure(), Some(expected));
-        assert_eq!(may_pass(&error), status == 503);
+        let error = ApiError::Unreachable {
+            url: String::new(),
+            reason: String::new(),
+            tls: None,
+            proxy: Some(expected),
+        };
+        assert_eq!(error.may_pass(), status == 503);
     }
-}
-
-/// Programs may call the method in a `const fn`.
-const fn may_pass(error: &quorate_client::ApiError) -> bool {
-    error.may_pass()
 }

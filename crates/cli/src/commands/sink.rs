@@ -54,12 +54,10 @@ fn read_secrets(file: Option<&Path>) -> Result<webhook::Secrets> {
         r#"set {SECRET_VARIABLE}="whsec_$(openssl rand -base64 32)", or pass the path of a file with such a secret as --secret-file"#
     );
     let text = match file {
-        Some(file) => input::text(file).map_err(|error| {
-            // The message omits the path, because a user may have passed the secret itself.
-            let with_path = input::unreadable(file, "").message;
-            let reason = error.message.strip_prefix(&with_path).unwrap_or("it is not available");
-            format!("cannot read the file of --secret-file: {reason}")
-        }),
+        Some(file) if input::is_stdin(file) => input::text(file).map_err(|error| error.message),
+        // The message omits the path, because a user may have passed the secret itself.
+        Some(file) => quorate_client::text::read(file)
+            .map_err(|error| format!("cannot read the file of --secret-file: {error}")),
         None => std::env::var(SECRET_VARIABLE).map_err(|_| "no webhook secret is set".to_owned()),
     };
     let secrets = text.and_then(|text| text.parse::<webhook::Secrets>());
