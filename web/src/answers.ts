@@ -159,13 +159,13 @@ export interface Status {
   membership?: Membership;
   /** Why this node's member does not take part. */
   admission?: { state: string; failed: boolean; message: string; member: string } | null;
+  revision?: number | null;
   /** Not of `cft` groups. */
   epoch?: number;
   protocol?: "poa" | "bft";
   regency?: number | null;
   slow_leader?: SlowLeader | null;
   block_format?: number | null;
-  revision?: number | null;
   /** Of `cft` groups. */
   node_id?: string;
   role?: string;

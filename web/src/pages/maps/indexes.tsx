@@ -19,7 +19,8 @@ export function useIndexes(
   map: string,
   at: number | undefined,
 ): { indexes: Indexes | undefined; problem: Problem | undefined } {
-  const canHave = status.protocol !== "cft" && Boolean(status.revision) && at === undefined;
+  const hasBlocks = status.protocol !== undefined;
+  const canHave = hasBlocks && Boolean(status.revision) && at === undefined;
   const { data, problem } = useApi<{ indexes: Index[]; ordered_indexes?: OrderedIndex[] }>(
     canHave ? path`api/v1/group/${status.group_id}/indexes` : undefined,
     EVERY,
