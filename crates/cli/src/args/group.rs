@@ -97,9 +97,9 @@ pub enum GroupCommand {
     /// Show and change who can read the posts of a private group.
     #[command(subcommand)]
     User(UserCommand),
-    /// Upgrade a `poa` or `bft` group to the newest block format and revision (on an owner's node). All producers must
-    /// run a release that supports both, and the upgrade cannot be undone. Other nodes that run an earlier release
-    /// stop until they are updated. Verifying clients require release 0.4 or later.
+    /// Upgrade a group to the newest block format and revision (on an owner's node). All producers, or all nodes of a
+    /// `cft` group, must run a release that supports both. Other nodes that run an earlier release stop until they are
+    /// updated. Update clients and verifiers first. The upgrade cannot be undone.
     Upgrade(UpgradeArgs),
     /// Write the latest stored state of a `poa` or `bft` group to a file for `quorate verify`.
     Checkpoint {
