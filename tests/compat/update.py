@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any
 
 from common import Node, quorate, until
+from harness.api import Refused
 from harness.node import NEWEST_REVISION, RELEASED_REVISION
 from mixed import change, check_rule, connect, create, everywhere, found_consortium, post
 from quorate import Client, Post, Signer
@@ -130,6 +131,16 @@ class Operator:
                 run(node, "quorate proposal approve GROUP ID", GROUP=group.id, ID=proposal["proposal_id"])
             renewal.result()
 
+    def upgrade_too_early(self, node: Node) -> None:
+        """The nodes of the old release would stop, and with them the `cft` group."""
+        request = {"group_id": self.service.id, "revision": NEWEST_REVISION}
+        try:
+            node.post("/api/v1/group/updconsensus", request)
+        except Refused as error:
+            assert "runs an older release" in str(error), error
+        else:
+            raise AssertionError("a cft group was upgraded beside a node of the old release")
+
     def upgrade(self) -> None:
         for group in self.blocks:
             assert self._revisions(group) == {RELEASED_REVISION}, "the update has changed a revision"
@@ -189,6 +200,8 @@ def play(nodes: list[Node], first: Node, groups: list[Group], old: str, new: str
         # The node that has gone back is the last, so that the groups need its votes while the others are down.
         for node in sorted(nodes, key=lambda node: node is first):
             writers.progress(WRITES)
+            if node is first:
+                operator.upgrade_too_early(nodes[0])
             operator.update(node, new, f"{node.data}.backup")
         operator.upgrade()
         writers.progress(WRITES)
