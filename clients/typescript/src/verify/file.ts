@@ -14,7 +14,7 @@ import { findingOf, trustedOf, withBlock, withGroup, type Report } from "./repor
 import { checkRequestFile } from "./request";
 import { checkServiceReceipt, isServiceReceipt, type ServiceReceipt } from "./service";
 import { readTrust, type Trust } from "./trust";
-import { checkServiceWrite, isServiceWrite, readStamp, type ServiceWrite, type Stamp } from "./write";
+import { checkServiceWrite, isServiceWrite, NO_NODE, readStamp, type ServiceWrite, type Stamp } from "./write";
 
 export type { Report, ViewReport } from "./report";
 
@@ -51,7 +51,8 @@ function checkService(file: Json, trust: Trust): Report {
   ];
   if (writeSet) facts.push(["Digest of the entry", writeSet]);
   if (stamp) {
-    facts.push(["Time of the leader", new Date(stamp.time).toISOString()], ["Written through node", stamp.sender]);
+    facts.push(["Time of the leader", new Date(stamp.time).toISOString()]);
+    if (stamp.sender !== NO_NODE) facts.push(["Written through node", stamp.sender]);
     if (stamp.caller) facts.push(["Caller, as the node states it", stamp.caller]);
   } else if (claims && !/^0+$/.test(claims)) facts.push(["Digest of the claims", claims]);
   const base = { views: [], group: "", owner: "", trusted: trustedOf(trust), warnings: [ONE_NODE], facts };

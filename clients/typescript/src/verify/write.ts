@@ -9,6 +9,9 @@ import { checkServiceReceipt, type ServiceReceipt } from "./service";
 /** The map with a token's name that does not fit into the stamp. */
 const TOKEN = "public:ccf.internal.quorate_token";
 
+/** The `sender` of writes that no single node has sent, such as those that waited for a parallel chain. */
+export const NO_NODE = "000000000000";
+
 /** The leader's statement about a transaction. */
 export interface Stamp {
   /** Milliseconds since 1970. */

@@ -211,7 +211,7 @@ pub fn of_transaction<'a>(
     let stamp = Stamp::read(&transaction.claims, Some(&transaction.writes));
     let origin = Arc::new(Origin {
         trx_id: Some(transaction.id.to_string()),
-        sender: stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
+        sender: stamp.as_ref().and_then(Stamp::sender),
         sender_name: None,
         caller: stamp.as_ref().and_then(|stamp| stamp.caller.text()),
         time: stamp.map(|stamp| stamp.time_ns().to_string()),

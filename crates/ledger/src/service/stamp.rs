@@ -80,6 +80,12 @@ impl Stamp {
         Self { time_ms, node: array(node), caller }
     }
 
+    /// The beginning of the node's id in hex. `None` if it is all zeros, which says that no single node has sent the writes.
+    #[must_use]
+    pub fn sender(&self) -> Option<String> {
+        (self.node != [0; 6]).then(|| hex::encode(self.node))
+    }
+
     /// The claims digest for a transaction with these writes, to which it adds a long token name.
     ///
     /// # Errors

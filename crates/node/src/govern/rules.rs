@@ -178,6 +178,13 @@ impl Governance {
 
     /// Warns if members of a group with chains and rules can lock any key, although a proposal adds a chain or a `wait:` rule.
     fn warning_of_locks(&self, proposal: &Proposal, is_open: bool) -> Option<String> {
+        let gains_locks = proposal.acts.iter().any(|act| matches!(act, Act::Upgrade(_)));
+        if gains_locks && is_open {
+            return Some(String::from(
+                "after the upgrade, a write that waits for a parallel chain locks its keys in this group. To prevent \
+                 that, run `quorate kv rules set 'wait:*' false`",
+            ));
+        }
         let can_lock = !self.is_cft || governance::revision(&self.state).covers_cft_groups();
         if !can_lock || !is_open {
             return None;

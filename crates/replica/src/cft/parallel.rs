@@ -25,6 +25,7 @@ use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Point, Title, read_item};
 use quorate_ledger::service::ccf::TxId;
 use quorate_ledger::service::ccf::maps::{SINGLE, is_reserved};
+use quorate_ledger::state::sealed::is_encrypted;
 use quorate_ledger::state::{Key, Maps, SYSTEM, StateView, Value, WriteSet};
 
 use super::execute::ReadState;
@@ -45,6 +46,8 @@ use crate::main_group::{ChainRecord, MainGroup, MainHeights, MainLedger, standin
 const LOG: &str = "public:quorate.parallel.log";
 /// Number, hash and time of the last row of [`LOG`], one row: [`End`].
 const END: &str = "public:quorate.parallel.end";
+/// The writes that wait for a chain, under the name that the ledger has for their map.
+const PENDING: &str = "public:quorate.parallel.pending";
 /// The place of a row's trx. The rules that have changed since the row before it count as changed at place 0.
 const TRX_PLACE: u32 = 1;
 
@@ -198,6 +201,11 @@ pub fn concerns(writes: &WriteSet) -> bool {
     writes.get(END, &SINGLE).is_some()
 }
 
+/// Whether a transaction completes writes that have waited for a chain. Its sender is not their author.
+pub(super) fn releases(writes: &WriteSet) -> bool {
+    writes.rows(PENDING).any(|(_, row)| row.is_none())
+}
+
 /// The time of the last row, in nanoseconds since the Unix epoch; 0 if there is none.
 pub(super) fn last_time(state: ReadState<'_>) -> i64 {
     End::of(&Named(state)).timestamp
@@ -234,7 +242,28 @@ pub(super) fn execute(
     let time_ns = nanoseconds(now);
     let evaluation = Evaluation { judge, edition: rules::edition(&maps), time_ns };
     let (writes, _) = append(&maps, Some(evaluation), (time_ns, at), (id, sender, &item), bytes)?;
+    check_privacy(&item, &writes)?;
     Ok(writes)
+}
+
+/// Refuses to let an ADD to an encrypted map wait, because its sum would disclose the stored value in [`PENDING`].
+fn check_privacy(item: &Item, writes: &WriteSet) -> Result<(), Error> {
+    if writes.rows(PENDING).all(|(_, row)| row.is_none()) {
+        return Ok(());
+    }
+    let own = item.batches().filter(|(_, is_own)| *is_own);
+    let mut entries = own.flat_map(|(batch, _)| &batch.entries);
+    match entries.find(|write| write.amount().is_some() && is_encrypted(&write.map)) {
+        None => Ok(()),
+        Some(write) => {
+            let message = format!(
+                "an `add` to the encrypted map {} cannot wait for a parallel chain, because the ledger would \
+                 show its sum unencrypted: send the parts as separate transactions",
+                governance::quoted(&write.map)
+            );
+            Err(Error::new(Code::InvalidInput, message))
+        }
+    }
 }
 
 /// Executes the item of an approved proposal. Its row has an unsigned trx in the proposer's name, because the members

@@ -11,6 +11,7 @@ use quorate_ledger::proofs::{
 };
 use quorate_ledger::service::ccf::NodeId;
 use quorate_ledger::service::ccf::entry::PUBLIC;
+use quorate_ledger::service::stamp::Stamp;
 use serde::Serialize;
 
 use super::contents::{ShownTrx, describe};
@@ -128,14 +129,15 @@ pub(super) fn entry_report(entry: &ProvedEntry) -> Report {
         level: "signed",
         node_id: node,
         time: stamp.as_ref().map(|stamp| format_time(stamp.time_ns())),
-        sender: stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
+        sender: stamp.as_ref().and_then(Stamp::sender),
         caller: stamp.as_ref().and_then(|stamp| stamp.caller.text()),
     };
     let stamp = stamp.map_or_else(String::new, |stamp| {
         let caller =
             stamp.caller.text().map(|caller| format!(" for {caller:?}")).unwrap_or_default();
-        let (time, node) = (format_time(stamp.time_ns()), hex::encode(stamp.node));
-        format!("\n  the leader states: written at {time} through node {node}{caller}")
+        let time = format_time(stamp.time_ns());
+        let node = stamp.sender().map(|node| format!(" through node {node}")).unwrap_or_default();
+        format!("\n  the leader states: written at {time}{node}{caller}")
     });
     let signer = node.map_or_else(|| "the service".to_owned(), |node| format!("node {node}"));
     let human = format!(

@@ -159,8 +159,11 @@ impl<K: Keys> Member<K> {
             }
             draft.keys += 1;
         }
+        let is_release = matches!(ops[..], [Op::Signed(_)]) && parallel::releases(&writes);
         draft.add(writes);
-        draft.author.get_or_insert_with(|| (node, caller.clone()));
+        draft.author.get_or_insert_with(|| {
+            if is_release { (NodeId([0; 32]), Caller::Unknown) } else { (node, caller.clone()) }
+        });
         draft.callers.push(Held { origin, deadline, outcome: Ok(results) });
         draft.change = change;
         if may_share(&command) {

@@ -14,7 +14,8 @@ use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::{Act, Coverage, Draft, Message, Owners, Status, Verdict, Vote};
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
 use quorate_ledger::parallel::{Outcome, Title};
-use quorate_ledger::service::stamp::Caller;
+use quorate_ledger::service::ccf::Transaction;
+use quorate_ledger::service::stamp::{Caller, Stamp};
 use quorate_ledger::state::State;
 use uuid::Uuid;
 
@@ -179,15 +180,19 @@ impl Fixture {
 
     /// Ships an order in the group, and takes the last apple from the chain if it has `expected` apples.
     fn ship(&mut self, order: &str, expected: &str) -> Result<(), Code> {
-        let part = |title: String, write| ParallelPart {
-            title,
-            writes: Some(MapWriteBatch { entries: vec![write] }),
-        };
         let shipped = MapWrite {
             map: "records".into(),
             key: order.into(),
             value: "1".into(),
             ..MapWrite::default()
+        };
+        self.write_both(shipped, expected)
+    }
+
+    fn write_both(&mut self, own: MapWrite, expected: &str) -> Result<(), Code> {
+        let part = |title: String, write| ParallelPart {
+            title,
+            writes: Some(MapWriteBatch { entries: vec![write] }),
         };
         let taken = MapWrite {
             map: "stock".into(),
@@ -196,7 +201,7 @@ impl Fixture {
             op: MapWriteOp::CompareAndSet as i32,
             expected: Some(expected.into()),
         };
-        let parts = vec![part(String::new(), shipped), part(title().to_string(), taken)];
+        let parts = vec![part(String::new(), own), part(title().to_string(), taken)];
         let action = ParallelAction::Write as i32;
         let item = ParallelItem { action, parts, ..ParallelItem::default() };
         let key = self.seats[0].1.clone();
@@ -469,4 +474,27 @@ fn a_chain_judges_each_write_in_the_language_of_its_time() {
     play.members[0] = play.open(&play.seats[0].1);
     play.run(1_500);
     assert_eq!(play.tip(0), tip, "a new member derives the same blocks");
+}
+
+#[test]
+fn a_released_write_is_not_attributed_to_the_node_that_releases_it() {
+    let mut play = Fixture::stocked(24);
+    assert_eq!(play.write_both(MapWrite::add("public:sold", b"apples", 1), "1"), Ok(()));
+    play.run(2_000);
+    let entries = play.world.driver("c").log().entries.iter();
+    let mut entries = entries.map(|entry| Transaction::decode_public(entry).expect("an entry"));
+    let released = entries.find(|entry| entry.writes.get("public:sold", b"apples").is_some());
+    let stamp = Stamp::read(&released.expect("it is released").claims, None).expect("a stamp");
+    assert_eq!((stamp.sender(), stamp.caller), (None, Caller::Unknown));
+}
+
+#[test]
+fn a_waiting_write_discloses_no_encrypted_value() {
+    let mut play = Fixture::stocked(25);
+    play.world.put("a", "balance", "7770000");
+    let outcome = play.write_both(MapWrite::add("records", b"balance", 1234), "1");
+    play.run(2_000);
+    let mut entries = play.world.driver("c").log().entries.iter();
+    assert!(entries.all(|entry| memchr::memmem::find(entry, b"7771234").is_none()));
+    assert_eq!(outcome, Err(Code::InvalidInput));
 }
