@@ -49,18 +49,11 @@ impl Escapes {
 
 fn has_literal_backslash(cell: &str) -> bool {
     let mut rest = cell;
-    while let Some((before, after)) = rest.split_once('\\') {
-        // In `C:\temp` the backslash only looks like an escape.
-        if !after.starts_with(ESCAPED) || (ends_with_drive(before) && !after.starts_with('\\')) {
+    while let Some((_, after)) = rest.split_once('\\') {
+        if !after.starts_with(ESCAPED) {
             return true;
         }
         rest = &after[1..];
     }
     false
-}
-
-/// Whether the last word is a Windows drive such as `C:`.
-fn ends_with_drive(text: &str) -> bool {
-    let word = text.rsplit(char::is_whitespace).next().unwrap_or_default();
-    matches!(word.as_bytes(), [letter, b':'] if letter.is_ascii_alphabetic())
 }

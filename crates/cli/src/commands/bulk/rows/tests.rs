@@ -241,7 +241,13 @@ fn the_text_format_of_postgresql_is_refused_but_windows_paths_are_not() {
         format!("id\tvalue\n{}", String::from_iter(rows))
     };
     let imported = |file: &str| Vec::from_iter(rows(file).expect(file).into_iter().map(|it| it.1));
-    for cells in [["a", r"\N"], ["a", r"C:\\scans"], ["a", r"Note:\nring"], [r"C:\x", r"\N"]] {
+    for cells in [
+        ["a", r"\N"],
+        ["a", r"C:\\scans"],
+        ["a", r"Note:\nring"],
+        [r"C:\x", r"\N"],
+        ["a", r"Q:\nA:"],
+    ] {
         let error = rows(&table(&cells)).expect_err(cells[1]);
         assert!(error.message.starts_with("line 3 of the file has an escape"), "{error}");
         assert!(error.hint.expect("advice").contains("FORMAT csv"));
@@ -249,7 +255,7 @@ fn the_text_format_of_postgresql_is_refused_but_windows_paths_are_not() {
         assert_eq!(imported(&table(&cells).replace('\t', ",")), cells);
     }
     for cells in
-        [[r"docs\new", r"C:\temp\new"], [r"\\files\share", "a"], [r"CORP\bob", r"CORP\Ann"]]
+        [[r"docs\new", r"C:\temp\scans"], [r"\\files\share", "a"], [r"CORP\bob", r"CORP\Ann"]]
     {
         assert_eq!(imported(&table(&cells)), cells);
     }
