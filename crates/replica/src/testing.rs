@@ -95,7 +95,7 @@ pub fn config(index: u64) -> GroupConfig {
         member: member(index),
         encrypt: EncryptKey::generate(&mut rng),
         create: index == 0,
-        genesis_format: None,
+        genesis_format: Some(Format::NEWEST),
         genesis_revision: Revision::NEWEST,
         from_checkpoint: false,
         anchor_head: Default::default(),
@@ -187,7 +187,7 @@ impl Net {
         net
     }
 
-    /// As [`Self::new`], with this block format from the start.
+    /// As [`Self::new`], in an older block format. A consensus change raises it to format 4, or to [`Self::format`].
     pub fn with_format(format: Format, size: usize, seed: u64) -> Self {
         let mut net = Self::new(0, seed);
         for index in 0..size as u64 {
@@ -198,7 +198,13 @@ impl Net {
 
     /// A group whose committee is the first `n` of `size` nodes.
     pub fn with_committee(size: usize, n: usize, seed: u64) -> Self {
-        let mut net = Self::new(size, seed);
+        Self::new(size, seed).with_producers(n)
+    }
+
+    /// Makes the first `n` nodes of a new group its committee.
+    #[must_use]
+    pub fn with_producers(self, n: usize) -> Self {
+        let mut net = self;
         net.run_until("genesis everywhere", |net| {
             net.nodes.iter().all(|node| node.driver().status().ready)
         });

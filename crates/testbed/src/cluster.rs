@@ -29,7 +29,7 @@ pub fn key(member: NodeIndex) -> ViewKey {
     ViewKey::from_seed(&[member.0 as u8 + 1; 32])
 }
 
-/// A view of `n` members with fixed keys.
+/// A view of the newest block format, whose `n` members have fixed keys.
 #[must_use]
 pub fn view(protocol: Protocol, n: usize) -> Arc<View> {
     let producer = |member: NodeIndex| Producer {
@@ -40,7 +40,7 @@ pub fn view(protocol: Protocol, n: usize) -> Arc<View> {
         group: GroupId(uuid::Uuid::from_u128(7)),
         number: ViewNumber(3),
         protocol,
-        format: Format::WITH_REFUSALS,
+        format: Format::NEWEST,
         producers: Committee::new(n).members().map(producer).collect(),
         key_material: Vec::new(),
         interval_ms: 500,

@@ -95,8 +95,8 @@ fn run(n: usize, seeds: u64, traitor: impl Fn(Committee) -> TestMangle) -> Vec<N
     let mut nets = Vec::new();
     for seed in 0..seeds {
         let mut net = Net::of(n, 3, seed);
-        if seed % 2 == 1 {
-            net = net.publishing();
+        if seed % 2 == 0 {
+            net = net.in_format_4();
         }
         for i in 0..f {
             let who = NodeIndex(((seed as usize + 2 * i) % n) as u16);

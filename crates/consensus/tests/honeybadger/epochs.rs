@@ -251,7 +251,7 @@ fn shares_said(net: &Net) -> bool {
 #[test]
 fn short_batches_are_not_sealed() {
     for (length, sealed) in [(0, false), (MAX_CLEAR, false), (MAX_CLEAR + 1, true)] {
-        let mut net = Net::of(4, 1, 0);
+        let mut net = Net::of(4, 1, 0).in_format_4();
         for me in net.everybody() {
             let batch = vec![me.0 as u8; length];
             net.batches.insert((me, Epoch(10)), batch.clone());
@@ -271,7 +271,7 @@ fn short_batches_are_not_sealed() {
 fn published_batches_share_one_coin_that_follows_the_subset() {
     let mut coins = std::collections::BTreeSet::new();
     for seed in 0..40 {
-        let mut net = Net::of(4, 2, seed).publishing();
+        let mut net = Net::of(4, 2, seed);
         net.everybody().into_iter().for_each(|me| net.propose_bytes(me, 100));
         let mut keys = std::collections::BTreeSet::new();
         while net.members.iter().all(|member| member.outputs.is_empty()) {

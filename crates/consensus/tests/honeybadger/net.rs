@@ -173,10 +173,10 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
         self.view.format.has_poa_extensions() && !batch.len().is_multiple_of(3)
     }
 
-    /// The same members in a view of block format 5.
-    pub fn publishing(mut self) -> Self {
+    /// The same members in a view of block format 4, in which they encrypt every batch.
+    pub fn in_format_4(mut self) -> Self {
         self.crash_all();
-        let format = quorate_ledger::encoding::format::Format::WITH_HISTORY;
+        let format = quorate_ledger::encoding::format::Format::WITH_REFUSALS;
         self.view = Arc::new(View { format, ..View::clone(&self.view) });
         self.start_all();
         self

@@ -46,7 +46,7 @@ fn a_leader_keeps_to_its_early_proposal_after_a_crash_at_any_point() {
 fn no_epoch_is_decided_before_a_quorum_has_applied_the_one_before() {
     let mut net = with_early_proposal(1);
     for me in [NodeIndex(2), NodeIndex(3)] {
-        net.act(me, Event::Applied(START));
+        net.replicas[me.get()].lags = true;
     }
     net.run_until(300, |_| false);
     assert_eq!(decided(&net), [[1]]);

@@ -35,7 +35,10 @@ pub struct Replica {
     pub ledger: BTreeMap<Epoch, Option<Decision>>,
     /// Trxs that wait.
     pub pool: BTreeSet<u32>,
+    /// Whether it keeps from its core that it has applied further epochs.
+    pub lags: bool,
     told: Backlog,
+    applied: Option<Epoch>,
     progress_at: Time,
 }
 
@@ -142,6 +145,18 @@ impl Net {
             (core, step)
         });
         self.after_step(me, sent);
+        self.replicas[me.get()].applied = None;
+        self.tell_applied(me);
+    }
+
+    /// OVL-1: a committee that tolerates faults waits for its ledgers.
+    fn tell_applied(&mut self, me: NodeIndex) {
+        let is_awaited = self.committee.faulty() > 0 && self.is_up(me);
+        let replica = &mut self.replicas[me.get()];
+        let epoch = replica.next_epoch();
+        if is_awaited && !replica.lags && replica.applied.replace(epoch) != Some(epoch) {
+            self.act(me, Event::Applied(epoch));
+        }
     }
 
     /// Stops a member. Its replica may lose the last decisions, because it records them later.
@@ -243,6 +258,7 @@ impl Net {
 
     /// What a replica does after each turn: tells its core of trxs that wait, and proposes if asked to.
     fn serve(&mut self, me: NodeIndex) {
+        self.tell_applied(me);
         let member = &mut self.replicas[me.get()];
         let backlog = if member.pool.is_empty() { Backlog::Empty } else { Backlog::Waiting };
         if self.cluster.is_up(me) && member.told != backlog {

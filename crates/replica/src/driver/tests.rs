@@ -48,11 +48,10 @@ fn a_full_disk_stops_acknowledgements_and_nothing_is_lost() {
 /// A full disk stands for a sync that has not ended.
 #[test]
 fn only_the_gossip_of_content_with_a_random_id_leaves_before_the_sync() {
-    use quorate_ledger::encoding::format::Format;
     use quorate_ledger::encoding::proto::{ActionType, AnnounceType};
 
     let packets = |is_full: bool, command: fn(&mut Net) -> Command| {
-        let mut net = Net::with_format(Format::WITH_HISTORY, 2, 1);
+        let mut net = Net::new(2, 1);
         let first = net.post(0, "{}");
         net.run_until("ordered", |net| net.everywhere(&first));
         let input = Input::Command(Ticket(1), command(&mut net));

@@ -21,12 +21,13 @@ use quorate_ledger::encoding::proto::{
     ChainSendTrxRuleListItem, ChangeConsensusResultBundle, KeyMaterial, MapWrite, MapWriteBatch,
     SetTrxAuthModeItem, TrxAuthMode, TrxType, UpdGroupUserItem,
 };
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::state::State;
 use uuid::Uuid;
 
 use super::*;
 use crate::blocks::api::GroupConfig;
-use crate::blocks::block_maker::{Head, Pending, build};
+use crate::blocks::block_maker::{Head, Lineage, Pending, build};
 use crate::blocks::parts::genesis;
 use crate::testing::{START, config, env, member};
 
@@ -56,8 +57,8 @@ struct Fixture {
     packaged: Vec<TrxId>,
 }
 
-fn world_of(encryption: Encryption) -> Fixture {
-    let mut config = config(0);
+fn founded(format: Format, genesis_revision: Revision, encryption: Encryption) -> Fixture {
+    let mut config = GroupConfig { genesis_format: Some(format), genesis_revision, ..config(0) };
     config.descriptor.encryption = encryption;
     let mut env = env(1, START);
     let (documents, _) = genesis::create::<BlsGeneration>(&mut env, &config).expect("documents");
@@ -66,8 +67,20 @@ fn world_of(encryption: Encryption) -> Fixture {
     Fixture { config, state, view, env, ids: Cell::new(1), packaged: Vec::new() }
 }
 
+/// A group of the newest format and revision.
+fn world_of(encryption: Encryption) -> Fixture {
+    founded(Format::NEWEST, Revision::NEWEST, encryption)
+}
+
 fn world() -> Fixture {
     world_of(Encryption::Public)
+}
+
+/// A group that was founded in format 1, and has this format now. It has revision 0.
+fn old_world(format: Format) -> Fixture {
+    let mut world = founded(Format::FIRST, Revision::FIRST, Encryption::Public);
+    world.view.format = format;
+    world
 }
 
 impl Fixture {
@@ -162,8 +175,10 @@ impl Fixture {
             epoch: quorate_ledger::encoding::ids::Epoch(3),
             last_view_change: BlockId(0),
         };
+        let owners = next_owners(&self.ground()).digest();
+        let lineage = Lineage { owners, ..Lineage::default() };
         Arc::unwrap_or_clone(
-            build(&self.view, (&head, Default::default()), EPOCH, planned.clone(), None).block,
+            build(&self.view, (&head, lineage), EPOCH, planned.clone(), None).block,
         )
     }
 
@@ -223,7 +238,8 @@ impl Fixture {
         let context = request.keygen_context();
         let (log, _) = genesis::deal_alone::<BlsGeneration>(&context, &view_key, [nonce as u8; 32])
             .expect("one player can deal");
-        let resp_id = format.unwrap_or(Format::WITH_REFUSALS).response_id(Uuid::nil());
+        let claim = params.contract.claim(Format::NEWEST, self.view.format);
+        let resp_id = Revision::NEWEST.response_id(claim.response_id(Uuid::nil()));
         let material = KeyMaterial { view_key: view_key.public().0.to_vec(), dealer_log: log };
         let resp = ledger_change::build_response(&owner, resp_id, &req, Some(material));
         ledger_change::build_bundle(result, &req, vec![resp])

@@ -8,6 +8,7 @@ use quorate_consensus::core::Recovered;
 use quorate_consensus::image::{Loader, Saver};
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::proto::AnnounceType;
 use quorate_testbed::notary::HashKeys;
 
@@ -80,7 +81,7 @@ fn order(net: &mut Net, node: usize, text: &str) {
 
 /// A sole producer that has ordered three posts.
 fn alone(age_ms: u64) -> (Net, Arc<TestSink>) {
-    let mut net = Net::with_format(quorate_ledger::encoding::format::Format::WITH_REFUSALS, 1, 1);
+    let mut net = Net::new(1, 1);
     let sink = TestSink::of(&mut net, 0, age_ms);
     (0..3).for_each(|n| order(&mut net, 0, &format!("{{\"n\":{n}}}")));
     (net, sink)
@@ -146,9 +147,9 @@ fn a_replay_is_identical_through_key_generations_and_both_protocols() {
 
 #[test]
 fn a_replay_is_identical_through_an_upgrade_signed_heads_and_a_takeover() {
-    let mut net = Net::with_committee(2, 2, 2);
+    let mut net = Net::with_format(Format::FIRST, 2, 2).with_producers(2);
     let sink = TestSink::of(&mut net, 0, 300);
-    net.format = Some(quorate_ledger::encoding::format::Format::WITH_HISTORY);
+    net.format = Some(Format::WITH_HISTORY);
     let upgrade = net.change(vec![0, 1], 1);
     net.run_until("upgraded", |net| net.everywhere(&upgrade));
     order(&mut net, 1, "{}");

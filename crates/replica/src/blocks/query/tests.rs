@@ -61,7 +61,7 @@ fn content_is_walked_both_ways_from_any_start() {
 
 #[test]
 fn each_item_of_a_block_with_batches_is_found_by_its_id_and_starts_a_search() {
-    let mut net = Net::with_format(Format::WITH_HISTORY, 1, 5);
+    let mut net = Net::new(1, 5);
     let first = net.post(0, "first");
     net.run_until("ordered", |net| net.everywhere(&first));
     let (author, rng) = (net.nodes[0].driver().replica().author(), &mut env(5, net.now).rng);
@@ -106,7 +106,7 @@ fn each_item_of_a_block_with_batches_is_found_by_its_id_and_starts_a_search() {
 
 #[test]
 fn before_format_5_ids_that_look_like_those_of_a_batch_are_those_of_single_trxs() {
-    let mut net = Net::new(1, 6);
+    let mut net = Net::with_format(Format::FIRST, 1, 6);
     let whole = TrxId(uuid::Builder::from_custom_bytes([7; 16]).into_uuid());
     assert_eq!(whole.item(1).in_batch(), Some((whole, 1)));
     for (id, text) in [(whole, "0"), (whole.item(1), "1")] {

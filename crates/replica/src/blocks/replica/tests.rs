@@ -99,9 +99,9 @@ fn ordered(net: &mut Net, posts: &[TrxId]) {
 }
 
 impl Net {
-    /// A group that is founded in format 5, and whose committee is the first `n` of `size` nodes.
+    /// A group of this protocol, whose committee is the first `n` of `size` nodes.
     fn with_history(protocol: Protocol, size: usize, n: usize, seed: u64) -> Self {
-        Self::with_format(Format::WITH_HISTORY, size, seed).seating(protocol, n)
+        Self::new(size, seed).seating(protocol, n)
     }
 
     /// Makes the first `n` nodes of a new group its committee.

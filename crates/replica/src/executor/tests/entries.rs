@@ -57,10 +57,9 @@ impl Fixture {
 
 #[test]
 fn conditions_compare_plaintexts_whoever_has_sealed_them() {
-    let mut world = world();
+    let mut world = old_world(Format::WITH_REFUSALS);
     let cipher = world.cipher();
     let seal = |value: &[u8]| sealed::seal(&cipher, "m", b"k", value);
-    world.view.format = Format::WITH_REFUSALS;
     world.write_each(&[put("m", &seal(b"old"))]);
     world.view.format = Format::WITH_HISTORY;
     // The second trx was made before the upgrade.
@@ -86,8 +85,7 @@ fn conditions_compare_plaintexts_whoever_has_sealed_them() {
 
 #[test]
 fn the_first_block_writes_charter_and_owners_once_whatever_protocol_a_seed_names() {
-    let mut world = world();
-    world.view.format = Format::WITH_HISTORY;
+    let mut world = old_world(Format::WITH_HISTORY);
     let expected = Charter::of_upgraded(world.descriptor());
     assert_eq!((charter(&world.state), owners(&world.state)), (None, None));
     world.config.descriptor.consensus = Protocol::Bft;
@@ -105,8 +103,7 @@ fn the_first_block_writes_charter_and_owners_once_whatever_protocol_a_seed_names
 
 #[test]
 fn a_private_group_refuses_values_that_are_not_encrypted_to_its_readers() {
-    let mut world = world_of(Encryption::Private);
-    world.view.format = Format::WITH_REFUSALS;
+    let mut world = founded(Format::WITH_REFUSALS, Revision::FIRST, Encryption::Private);
     assert_eq!(world.write_each(&[put("m", b"old")]).results, [DONE]);
     world.view.format = Format::WITH_HISTORY;
     let age =
@@ -126,7 +123,6 @@ fn a_private_group_refuses_values_that_are_not_encrypted_to_its_readers() {
 #[test]
 fn a_follower_refuses_a_block_with_other_salts_records_or_owners() {
     let mut world = world();
-    world.view.format = Format::WITH_HISTORY;
     let trxs = world.writing(&[put("m", b"v")]);
     let planned = world.plan(&[&trxs]);
     let honest = Draft {

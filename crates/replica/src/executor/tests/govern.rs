@@ -4,7 +4,6 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::codec::Canonical as _;
-use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::keys::next_key;
 use quorate_ledger::governance::{
     self, Act, Draft, Failure, Invitation, Join, Member, Message, Owners, Role, Status, Verdict,
@@ -85,7 +84,11 @@ struct Firms {
 impl Firms {
     /// A closed `bft` group of the partners 0, 1 and 2, a majority of which owns it, the writer 3 and the reader 4.
     fn new(encryption: Encryption) -> Self {
-        let mut firms = Self::open(encryption, Protocol::Bft);
+        Self::new_at(Revision::NEWEST, encryption)
+    }
+
+    fn new_at(revision: Revision, encryption: Encryption) -> Self {
+        let mut firms = Self::open_at(revision, encryption, Protocol::Bft);
         let roles = [Role::Partner, Role::Partner, Role::Partner, Role::Writer, Role::Reader];
         let mut acts: Vec<_> = (0..).zip(roles).map(|(at, role)| admit_as(at, role)).collect();
         acts.extend([Act::Owners(owners_of(0, &[0, 1, 2])), Act::Close]);
@@ -94,12 +97,16 @@ impl Firms {
     }
 
     fn open(encryption: Encryption, protocol: Protocol) -> Self {
-        let mut world = world_of(encryption);
-        (world.view.format, world.view.protocol) = (Format::WITH_HISTORY, protocol);
+        Self::open_at(Revision::NEWEST, encryption, protocol)
+    }
+
+    fn open_at(revision: Revision, encryption: Encryption, protocol: Protocol) -> Self {
+        let mut world = founded(Format::NEWEST, revision, encryption);
+        world.view.protocol = protocol;
         Self { world, now: NOW }
     }
 
-    /// The same group at the newest revision.
+    /// The same group after an upgrade to the newest revision.
     fn revised(mut self) -> Self {
         self.world.store(|state| {
             state.put(maps::GROUP, maps::REVISION, [Revision::NEWEST.0]).expect("it fits")
@@ -140,17 +147,7 @@ impl Firms {
         };
         let outcomes = trxs.iter().map(outcome).collect();
         if !planned.trxs.is_empty() {
-            let head = Head {
-                id: PARENT.id,
-                hash: PARENT.hash,
-                timestamp: PARENT.timestamp,
-                view: world.view.number,
-                epoch: quorate_ledger::encoding::ids::Epoch(3),
-                last_view_change: BlockId(0),
-            };
-            let owners = next_owners(&world.ground()).digest();
-            let lineage = crate::blocks::block_maker::Lineage { owners, ..Default::default() };
-            let block = build(&world.view, (&head, lineage), EPOCH, planned.clone(), None).block;
+            let block = world.block(&planned);
             assert_eq!(world.replay(&block).map(|it| it.writes).as_ref(), Ok(&planned.writes));
             world.state.apply(&planned.writes);
             let said = block.header.commitments().map(|commitments| commitments.owners);
@@ -233,7 +230,7 @@ fn agreed(proposal: &governance::Proposal, voters: &[u64]) -> Message {
 
 #[test]
 fn a_state_without_a_row_has_the_first_revision() {
-    let firms = Firms::new(Encryption::Public);
+    let firms = Firms::new_at(Revision::FIRST, Encryption::Public);
     assert_eq!(governance::revision(firms.state()), Revision::FIRST);
     assert_eq!(governance::revision(firms.revised().state()), Revision::NEWEST);
 }

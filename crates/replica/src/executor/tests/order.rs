@@ -2,12 +2,6 @@
 
 use super::*;
 
-fn group() -> Fixture {
-    let mut world = world();
-    world.view.format = Format::WITH_HISTORY;
-    world
-}
-
 impl Fixture {
     /// The block of two proposals: a faulty producer's, whose entropy is always the same, and one with `entropy`.
     fn draw_with(&self, trxs: &[Trx], entropy: u8) -> Planned {
@@ -22,7 +16,7 @@ impl Fixture {
 
 #[test]
 fn neither_a_key_nor_a_time_nor_the_ownership_wins_a_race() {
-    let mut world = group();
+    let mut world = world();
     let keys = [world.owner().clone(), member(1), member(2)];
     let trxs = [0, 1, 2].map(|at| world.trx_at(&keys[at], TrxType::Post, b"{}", NOW + at as i64));
     let mut wins = [0; 3];
@@ -35,7 +29,7 @@ fn neither_a_key_nor_a_time_nor_the_ownership_wins_a_race() {
 
 #[test]
 fn a_follower_refuses_an_order_that_is_not_that_of_the_draw() {
-    let mut world = group();
+    let mut world = world();
     let trxs = [1, 2, 3, 4].map(|number| world.post(&member(number)));
     let planned = world.draw_with(&trxs, 0);
     let other =
@@ -48,7 +42,7 @@ fn a_follower_refuses_an_order_that_is_not_that_of_the_draw() {
 
 #[test]
 fn older_and_larger_trxs_take_no_more_than_their_share_of_a_full_block() {
-    let mut world = group();
+    let mut world = world();
     let mut send = |sender, count, size, stamp: i64| -> Vec<Trx> {
         let stamps = stamp..stamp + count;
         stamps.map(|at| world.trx_at(&member(sender), TrxType::Post, &vec![0; size], at)).collect()
@@ -68,7 +62,7 @@ fn a_plan_names_the_accounts_that_have_found_no_room_for_their_writes() {
     use quorate_ledger::governance::address_of;
     use quorate_ledger::state::MAX_WRITES;
 
-    let mut world = group();
+    let mut world = world();
     let delete = |key: usize| MapWrite {
         map: "m".to_owned(),
         key: (key as u16).to_be_bytes().into(),

@@ -13,16 +13,17 @@ fn title() -> Title {
     "store".parse().unwrap()
 }
 
-/// A group whose blocks have the format that parallel chains need.
-fn group() -> Fixture {
-    let mut world = world();
-    world.view.format = Format::WITH_NEXT_VIEW;
-    world
-}
-
 /// A group with a parallel chain that has `count` members.
 fn with_members(count: usize) -> (Fixture, Vec<MemberKey>) {
-    let mut world = group();
+    with_chain(world(), count)
+}
+
+/// The same in block format 3, whose blocks omit the trxs that the state refuses.
+fn in_format_3(count: usize) -> (Fixture, Vec<MemberKey>) {
+    with_chain(old_world(Format::WITH_NEXT_VIEW), count)
+}
+
+fn with_chain(mut world: Fixture, count: usize) -> (Fixture, Vec<MemberKey>) {
     let members: Vec<_> = (1..=count).map(|number| member(number as u64)).collect();
     let owner = world.owner().clone();
     let keys = members.iter().map(|member| member.public().to_string()).collect();
@@ -95,7 +96,7 @@ impl Fixture {
 
 #[test]
 fn groups_with_old_blocks_have_no_parallel_chains() {
-    let mut world = world();
+    let mut world = old_world(Format::WITH_RESULTS);
     let owner = world.owner().clone();
     let create = ParallelItem { empty_block_interval: 4, ..item(ParallelAction::Create) };
     assert!(world.refuses(&owner, create).contains("format 3"));
@@ -103,7 +104,7 @@ fn groups_with_old_blocks_have_no_parallel_chains() {
 
 #[test]
 fn the_owner_founds_a_chain_and_changes_its_members() {
-    let (mut world, members) = with_members(2);
+    let (mut world, members) = in_format_3(2);
     let owner = world.owner().clone();
     let found: Vec<_> = chains(&world.state).collect();
     assert_eq!(found.len(), 1);
@@ -125,7 +126,7 @@ fn the_owner_founds_a_chain_and_changes_its_members() {
 
 #[test]
 fn a_write_takes_effect_if_the_groups_own_part_does() {
-    let (mut world, members) = with_members(1);
+    let (mut world, members) = in_format_3(1);
     let write = |expected: Option<&[u8]>| MapWriteBatch {
         entries: vec![MapWrite {
             map: "stock".to_owned(),
@@ -158,7 +159,7 @@ fn a_write_takes_effect_if_the_groups_own_part_does() {
 
 #[test]
 fn a_height_is_final_when_more_than_two_thirds_agree() {
-    let (mut world, members) = with_members(4);
+    let (mut world, members) = in_format_3(4);
     assert_eq!(world.say(&members[0], commit(1..=1, 1)), TrxResult::Done);
     assert_eq!(world.say(&members[1], commit(1..=1, 2)), TrxResult::Done);
     assert_eq!(world.say(&members[2], commit(1..=1, 1)), TrxResult::Done);
@@ -237,7 +238,7 @@ fn old_heights_leave_the_state_and_far_ones_do_not_enter() {
 
 #[test]
 fn members_vote_about_members() {
-    let (mut world, members) = with_members(3);
+    let (mut world, members) = in_format_3(3);
     let stranger = member(7);
     let trx = world.parallel(&stranger, about(ParallelAction::Join, &stranger));
     let id = trx.id().unwrap();
@@ -261,7 +262,7 @@ fn members_vote_about_members() {
 
 #[test]
 fn the_last_member_cannot_quit_and_a_proposal_can_be_taken_back() {
-    let (mut world, members) = with_members(1);
+    let (mut world, members) = in_format_3(1);
     let quit = about(ParallelAction::Quit, &members[0]);
     assert!(world.refuses(&members[0], quit).contains("last member"));
     let stranger = member(7);
@@ -296,7 +297,7 @@ fn commits_of_former_members_and_surplus_proposals_are_not_kept() {
 /// A member cannot move more than it has, however many trxs of a block try.
 #[test]
 fn nobody_pays_more_than_there_is() {
-    let (mut world, members) = with_members(1);
+    let (mut world, members) = in_format_3(1);
     let owner = world.owner().clone();
     let pay = |action: ParallelAction, amount: u64| ParallelItem {
         action: action as i32,
@@ -322,7 +323,7 @@ fn nobody_pays_more_than_there_is() {
 /// Two trxs of one block, each of which is good alone.
 #[test]
 fn what_another_trx_of_the_block_has_made_impossible_fails() {
-    let mut world = group();
+    let mut world = old_world(Format::WITH_NEXT_VIEW);
     let owner = world.owner().clone();
     let create = ParallelItem { empty_block_interval: 4, ..item(ParallelAction::Create) };
     let two = [create.clone(), create].map(|item| world.parallel(&owner, item));
@@ -349,7 +350,6 @@ fn one_write(op: MapWriteOp) -> MapWriteBatch {
 #[test]
 fn map_writes_respect_a_pending_write() {
     let (mut world, members) = with_members(1);
-    world.view.format = Format::WITH_REFUSALS;
     let writes = Some(one_write(MapWriteOp::CompareAndSet));
     let parts =
         ["", "store"].map(|title| ParallelPart { title: title.into(), writes: writes.clone() });
@@ -367,7 +367,7 @@ fn map_writes_respect_a_pending_write() {
 
 #[test]
 fn from_format_4_on_a_block_takes_no_more_writes_than_the_chains_block_can() {
-    let (mut world, members) = with_members(1);
+    let (mut world, members) = in_format_3(1);
     let entries = vec![one_write(MapWriteOp::Put).entries.remove(0); 1_024];
     let part = ParallelPart { title: title().to_string(), writes: Some(MapWriteBatch { entries }) };
     let item = ParallelItem { parts: vec![part], ..ParallelItem::default() };

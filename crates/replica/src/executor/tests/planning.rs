@@ -7,7 +7,7 @@ use super::*;
 
 #[test]
 fn a_success_ends_the_view_and_is_last() {
-    let mut world = world();
+    let mut world = old_world(Format::FIRST);
     let (owner, key) = (world.owner().clone(), member(5));
     let bundle = world.bundle(1, ChangeResult::Success);
     let trxs = [world.post(&owner), world.result(&bundle), world.post(&key)];
@@ -92,7 +92,7 @@ fn forged_results_are_refused() {
 
 #[test]
 fn the_founder_cannot_use_the_nonces_up_in_the_block_of_an_upgrade() {
-    let mut world = world();
+    let mut world = old_world(Format::FIRST);
     let last = world.change(ledger_change::MAX_NUMBER, ChangeResult::Timeout);
     assert_eq!(world.plan(&[std::slice::from_ref(&last)]).trxs.len(), 1);
     let bundle = world.bundle_to(Some(Format::WITH_HISTORY), 1, ChangeResult::Success);
@@ -107,7 +107,7 @@ fn the_founder_cannot_use_the_nonces_up_in_the_block_of_an_upgrade() {
 
 #[test]
 fn proposals_are_united_and_ordered() {
-    let mut world = world();
+    let mut world = old_world(Format::FIRST);
     let (owner, alice, bob) = (world.owner().clone(), member(5), member(6));
     let mut named = [alice.clone(), bob.clone()];
     named.sort_by_key(|key| key.public().to_string());
@@ -172,7 +172,7 @@ fn bad_proposals_and_trxs_are_evidence() {
 
 #[test]
 fn what_does_not_fit_waits() {
-    let mut world = world();
+    let mut world = old_world(Format::FIRST);
     let key = member(5);
     let mut trxs = Vec::new();
     for n in 0..5 {
@@ -206,7 +206,7 @@ fn write(op: i32, key: &str, value: &[u8], expected: Option<&[u8]>) -> MapWrite 
 
 #[test]
 fn map_batches_are_all_or_nothing() {
-    let mut world = world();
+    let mut world = old_world(Format::FIRST);
     let key = member(5);
     let run = |world: &mut Fixture, entries: Vec<MapWrite>| {
         let batch = MapWriteBatch { entries }.encode_to_vec();
@@ -227,7 +227,7 @@ fn map_batches_are_all_or_nothing() {
 
 /// A world in a view that a change of the consensus made: its blocks have format 2.
 fn newer_world() -> Fixture {
-    let mut world = world();
+    let mut world = old_world(Format::FIRST);
     let trx = world.change(1, ChangeResult::Success);
     let planned = world.plan(&[&[trx]]);
     assert_eq!(world.block(&planned).header.format(), Format::FIRST, "the old view's last block");

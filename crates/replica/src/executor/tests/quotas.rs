@@ -2,7 +2,6 @@
 
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::encoding::proto::{MapWriteOp, ParallelAction, ParallelItem, ParallelPart};
-use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance;
 use quorate_ledger::governance::billing::Usage;
 use quorate_ledger::governance::maps::{GROUP, QUOTAS, REVISION};
@@ -16,11 +15,13 @@ const OVER: TrxResult = TrxResult::Refused { reason: Reason::Quota };
 
 /// A group with a default quota, and a chain `store` whose member is the owner.
 fn group() -> Fixture {
-    let mut world = world();
+    with_quota(world())
+}
+
+fn with_quota(mut world: Fixture) -> Fixture {
     let mut quotas = WriteSet::new();
     quotas.put(QUOTAS, [], QUOTA.to_be_bytes()).expect("it fits");
     world.state.apply(&quotas);
-    world.view.format = Format::WITH_HISTORY;
     let (owner, action) = (world.owner().clone(), ParallelAction::Create as i32);
     let members = vec![owner.public().to_string()];
     let create = ParallelItem { action, members, empty_block_interval: 4, ..world.about_store() };
@@ -136,7 +137,8 @@ fn a_write_that_waits_has_paid_for_its_release() {
 
 #[test]
 fn deleted_keys_leave_the_quota_with_the_upgrade_until_their_allowance_is_full() {
-    let (mut world, account) = (group(), member(1).public().address());
+    let (mut world, account) =
+        (with_quota(old_world(Format::WITH_HISTORY)), member(1).public().address());
     let mut keys = (0..).map(|number| format!("{number:0>900}"));
     let mut jobs = |world: &mut Fixture| {
         let is_done =

@@ -53,7 +53,7 @@ fn only_the_owner_changes_users_and_only_in_private_groups() {
     let refusal = refused_everywhere(&public, &trx);
     assert!(refusal.to_string().ends_with("Group is not private"), "{refusal}");
 
-    let mut world = private();
+    let mut world = founded(Format::FIRST, Revision::FIRST, Encryption::Private);
     world.announce(&alice, AnnounceType::AsUser, ActionType::Add);
     for sender in [&alice, &bob] {
         let trx = change(&mut world, sender, &alice, ActionType::Add);
@@ -126,7 +126,7 @@ fn a_change_that_has_become_impossible_is_ordered_and_changes_nothing() {
 
 #[test]
 fn the_number_of_users_is_limited() {
-    let mut world = private();
+    let mut world = founded(Format::FIRST, Revision::FIRST, Encryption::Private);
     let (owner, alice) = (world.owner().clone(), member(5));
     world.announce(&alice, AnnounceType::AsUser, ActionType::Add);
     let mut others = WriteSet::new();

@@ -12,8 +12,10 @@ const DONE: Option<TrxResult> = Some(TrxResult::Done);
 const REFUSED: Option<TrxResult> = Some(TrxResult::Refused { reason: Reason::NotAWriter });
 
 fn group() -> (Fixture, MemberKey) {
-    let mut world = world();
-    world.view.format = Format::WITH_REFUSALS;
+    with_owner(world())
+}
+
+fn with_owner(world: Fixture) -> (Fixture, MemberKey) {
     let owner = world.owner().clone();
     (world, owner)
 }
@@ -111,8 +113,7 @@ impl Fixture {
 #[test]
 fn lists_and_rules_cover_every_ledger_in_format_5_and_a_node_applies_them_in_format_4() {
     for format in [Format::WITH_REFUSALS, Format::WITH_HISTORY] {
-        let ((mut world, owner), bob) = (group(), member(1));
-        world.view.format = format;
+        let ((mut world, owner), bob) = (with_owner(old_world(format)), member(1));
         let item =
             ParallelItem { group_id: world.descriptor().id.to_string(), ..Default::default() };
         let (action, title) = (ParallelAction::Create as i32, "store".to_owned());
@@ -193,6 +194,6 @@ fn rules_need_format_4_and_have_limits() {
     let full = Some(TrxResult::Refused { reason: Reason::TooManyRules });
     assert_eq!(world.set_rule(&owner, &rule("n", "", None)), full);
     assert_eq!(world.set_rule(&owner, &rule("m", "0", Some(&owner))), DONE);
-    world.view.format = Format::WITH_NEXT_VIEW;
+    let (mut world, owner) = with_owner(old_world(Format::WITH_NEXT_VIEW));
     assert_eq!(world.set_rule(&owner, &rule("m", "0", None)), None);
 }

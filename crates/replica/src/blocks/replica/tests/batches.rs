@@ -2,7 +2,7 @@
 
 use quorate_ledger::encoding::format::Format;
 
-use super::committee::led_in;
+use super::committee::{led, led_in};
 use super::*;
 use crate::blocks::compact::CompactMessage;
 use crate::blocks::wire::{CommitteeMessage, Inbound, VerifyContext};
@@ -43,7 +43,7 @@ fn from_leader(net: &mut Net) -> (usize, usize) {
 
 #[test]
 fn trxs_of_a_batch_are_ordered_and_proved_one_by_one() {
-    let mut net = led_in(Format::WITH_REFUSALS, 5, 4, 70);
+    let mut net = led(5, 4, 70);
     // The other trxs of the batch never reach a node.
     let trxs = signed_together(&net, 4, 9).split_off(6);
     for trx in &trxs {
@@ -85,7 +85,9 @@ fn older_formats_take_no_batch_signature() {
 
 #[test]
 fn a_leader_does_not_send_again_what_gossip_has_brought() {
-    for (format, compact) in [(Format::WITH_REFUSALS, true), (Format::WITH_NEXT_VIEW, false)] {
+    for (format, compact) in
+        [(Format::NEWEST, true), (Format::WITH_REFUSALS, true), (Format::WITH_NEXT_VIEW, false)]
+    {
         let mut net = led_in(format, 5, 4, 72);
         net.run_for(100);
         let id = net.post(4, &"x".repeat(LARGE));
@@ -97,7 +99,7 @@ fn a_leader_does_not_send_again_what_gossip_has_brought() {
 
 #[test]
 fn a_leader_supplies_what_gossip_has_lost() {
-    let mut net = led_in(Format::WITH_REFUSALS, 4, 4, 73);
+    let mut net = led(4, 4, 73);
     net.run_for(100);
     net.muted.insert(LEADER);
     let id = net.post(LEADER, &"x".repeat(LARGE));
@@ -110,7 +112,7 @@ fn a_leader_supplies_what_gossip_has_lost() {
 #[ignore = "slow"]
 fn compact_proposals_survive_lost_and_repeated_packets() {
     for seed in 74..78 {
-        let mut net = led_in(Format::WITH_REFUSALS, 5, 4, seed);
+        let mut net = led(5, 4, seed);
         (net.loss, net.duplication) = (15, 15);
         let ids: Vec<TrxId> = (0..10).map(|n| net.post(n % 5, &"x".repeat(LARGE))).collect();
         ordered(&mut net, &ids);
@@ -135,7 +137,7 @@ fn full_blocks_do_not_wait_for_the_interval() {
 #[test]
 #[ignore = "slow"]
 fn a_busy_node_gossips_in_few_bundles() {
-    let mut net = led_in(Format::WITH_REFUSALS, 5, 4, 79);
+    let mut net = led(5, 4, 79);
     let ids = post_all(&mut net, 4, 0..200);
     let heard = net.overhear(1, 1_000);
     let bundles = heard.iter().filter(|(_, packet)| wire::holds_trxs(packet)).count();
@@ -145,7 +147,7 @@ fn a_busy_node_gossips_in_few_bundles() {
 
 #[test]
 fn a_list_stays_out_entirely_if_one_of_its_traces_waits_or_is_ordered() {
-    let mut net = led_in(Format::WITH_REFUSALS, 5, 4, 73);
+    let mut net = led(5, 4, 73);
     let trxs = signed_together(&net, 4, 4);
     let ids = Vec::from_iter(trxs.iter().map(|trx| trx.id));
     let other = || Command::SubmitAll(trxs[2..].to_vec(), ids[1..].to_vec());
@@ -161,7 +163,7 @@ fn a_list_stays_out_entirely_if_one_of_its_traces_waits_or_is_ordered() {
 
 #[test]
 fn a_trx_stays_out_while_its_twin_waits_and_after_it_is_ordered() {
-    let mut net = led_in(Format::WITH_HISTORY, 5, 4, 72);
+    let mut net = led(5, 4, 72);
     let trxs = signed_together(&net, 4, 2);
     let submit = |own: usize| Command::SubmitChecked(trxs[own].clone(), Some(trxs[1 - own].id));
     let first = net.command(4, submit(0));

@@ -32,12 +32,13 @@ fn committee(net: &Net) -> Vec<usize> {
 
 /// A group whose committee of `n` has a leader. All `size` nodes have announced themselves.
 pub(super) fn led(size: usize, n: usize, seed: u64) -> Net {
-    led_in(Format::WITH_REFUSALS, size, n, seed)
+    led_in(Format::NEWEST, size, n, seed)
 }
 
 /// The same with blocks of this format.
 pub(super) fn led_in(format: Format, size: usize, n: usize, seed: u64) -> Net {
-    let mut net = Net::with_committee(size, 1, seed);
+    let founded = if format == Format::NEWEST { format } else { Format::FIRST };
+    let mut net = Net::with_format(founded, size, seed).with_producers(1);
     net.format = Some(format);
     for index in 1..size {
         net.announce(index, AnnounceType::AsProducer);

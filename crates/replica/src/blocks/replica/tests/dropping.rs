@@ -220,7 +220,7 @@ fn a_trx_that_expires_on_its_way_ends_everywhere() {
 
 #[test]
 fn each_item_of_a_dropped_batch_is_dropped() {
-    let mut net = led_in(Format::WITH_HISTORY, 5, 4, 88);
+    let mut net = led(5, 4, 88);
     net.muted.insert(USER);
     let (author, now) = (net.nodes[USER].driver().replica().author(), net.now.0 as i64 * 1_000_000);
     let rng = &mut crate::testing::env(88, net.now).rng;

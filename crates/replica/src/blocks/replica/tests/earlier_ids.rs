@@ -122,7 +122,7 @@ fn a_post_that_was_accepted_offline_outlasts_dated_ids() {
 
 #[test]
 fn older_formats_ignore_the_date_in_an_id() {
-    let mut net = Net::new(1, 74);
+    let mut net = Net::with_format(Format::FIRST, 1, 74);
     let id = TrxId::dated([3; 16], Day(0));
     net.command(0, Command::SubmitSigned(Box::new(timeless(&net, id))));
     ordered(&mut net, &[id]);

@@ -11,7 +11,6 @@ use quorate_ledger::encoding::proto::WritersItem;
 use super::generations::{closed, remove, ring, rotate};
 use super::late::follows;
 use super::*;
-use crate::blocks::api::GroupConfig;
 use crate::blocks::parts::nanoseconds;
 use crate::executor::CheckedTrx;
 use crate::incident::tests::{TestSink, identical};
@@ -229,7 +228,7 @@ fn a_node_that_has_lost_the_block_of_a_removal_moves_no_batch_to_the_old_key() {
 #[test]
 fn an_author_cuts_writes_by_their_number_and_encrypts_private_posts_to_their_readers() {
     let mut net = Net::new(0, 4);
-    let mut own = GroupConfig { genesis_format: Some(Format::WITH_HISTORY), ..config(0) };
+    let mut own = config(0);
     own.descriptor.encryption = Encryption::Private;
     net.join_with(own);
     let counts = |batches: &[CheckedTrx]| Vec::from_iter(batches.iter().map(|batch| batch.items));

@@ -85,7 +85,7 @@ fn a_block_further_ahead_is_no_answer_of_whoever_was_asked() {
 
 #[test]
 fn a_fetched_block_with_a_bad_trx_is_refused_and_its_signers_are_accused() {
-    let mut net = Net::with_committee(5, 4, 31);
+    let mut net = Net::with_format(Format::FIRST, 5, 31).with_producers(4);
     net.order_posts(0, 0..3);
     let group = net.nodes[4].config.descriptor.id;
     let chain = net.nodes[4].driver().replica().local.chain().expect("a chain");

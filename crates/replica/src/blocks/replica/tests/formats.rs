@@ -14,7 +14,7 @@ fn create(net: &mut Net, index: usize, key: &str) -> TrxId {
 
 #[test]
 fn a_change_raises_the_format_and_everything_still_verifies() {
-    let mut net = Net::with_committee(5, 4, 12);
+    let mut net = Net::with_format(Format::FIRST, 5, 12).with_producers(4);
     let mut results = Vec::new();
     for expected in [TrxResult::Done, TrxResult::ConditionFailed { write: 0 }] {
         let trx = create(&mut net, 4, "k");

@@ -225,6 +225,6 @@ fn requests_and_signatures_are_limited_and_older_formats_have_none() {
     (0..MAX_HEAD_REQUESTS).for_each(|_| _ = net.command(2, Command::FreshHeads(NONCE)));
     assert!(matches!(net.ask(2, Command::FreshHeads(NONCE)), Err(CommandError::NotFresh(_))));
 
-    let mut old = Net::with_committee(1, 1, 66);
+    let mut old = Net::with_format(Format::FIRST, 1, 66).with_producers(1);
     assert!(matches!(old.ask(0, Command::FreshHeads(NONCE)), Err(CommandError::Invalid(_))));
 }

@@ -43,7 +43,7 @@ fn decide(net: &mut Net, mut acts: Vec<Act>, new_key: bool) -> Digest {
 
 /// A closed group of the founder alone.
 fn closed(seed: u64) -> Net {
-    let mut net = Net::with_format(Format::WITH_HISTORY, 1, seed);
+    let mut net = Net::new(1, seed);
     let GroupConfig { member, encrypt, .. } = config(0);
     let founder =
         Member::new(member.public(), encrypt.public(), Role::Partner, "Alice".parse().unwrap());
@@ -131,7 +131,7 @@ fn outsiders_get_a_reason_and_nothing_else() {
 
 #[test]
 fn an_open_group_sends_a_peer_without_its_key_only_the_genesis() {
-    let mut net = Net::with_format(Format::WITH_HISTORY, 1, 2);
+    let mut net = Net::new(1, 2);
     let first = net.post(0, "{}");
     ordered(&mut net, &[first]);
     let mut keyless = config(1);

@@ -63,7 +63,7 @@ fn a_late_node_takes_the_state_and_follows_from_there() {
 
 #[test]
 fn a_late_node_becomes_a_producer_only_from_format_4_on() {
-    let mut net = with_states(Net::with_committee(2, 1, 62));
+    let mut net = with_states(Net::with_format(Format::FIRST, 2, 62).with_producers(1));
     let late = net.join_late();
     follows(&mut net, late);
     let announce = Command::Announce {
@@ -144,7 +144,7 @@ fn a_producer_removes_old_blocks_and_still_proves_views_and_refuses_old_trxs() {
 
 #[test]
 fn one_follower_is_enough_also_beside_a_peer_that_sends_a_false_state() {
-    let mut net = with_states(Net::with_committee(4, 2, 66));
+    let mut net = with_states(Net::with_format(Format::FIRST, 4, 66).with_producers(2));
     net.order_posts(0, 10..11);
     // Node 3 offers the latest state of all, with a true header and one more key.
     let id = net.nodes[3].driver().status().head;
@@ -196,7 +196,7 @@ fn the_founder_cannot_move_a_node_to_a_second_history_by_a_later_state() {
     follows(&mut net, late);
     let before = net.nodes[late].driver().status();
     // The same group, in which the founder has stayed the only producer.
-    let mut fork = Net::with_format(Format::WITH_HISTORY, 2, 69);
+    let mut fork = Net::new(2, 69);
     fork.await_view("genesis everywhere", |_| true);
     fork.store_states_every(4);
     for number in 0..28 {
@@ -245,7 +245,7 @@ fn the_founder_cannot_certify_a_state_with_the_key_of_an_ended_view() {
     let mut net = Net::with_history(Protocol::Poa, 2, 2, 70);
     net.order_posts(0, 0..1);
     // The same group, in which the founder has kept its key of view 0.
-    let mut fork = Net::with_format(Format::WITH_HISTORY, 2, 70);
+    let mut fork = Net::new(2, 70);
     fork.await_view("genesis everywhere", |_| true);
     let views = net.nodes[0].proven_views();
     let certified = |id| net.nodes[0].ledger().block(id).expect("certified");

@@ -36,7 +36,7 @@ impl Node {
 /// An earlier release plans the decision as it is. It must make the same block or none.
 #[test]
 fn no_decision_gives_an_earlier_release_another_block_or_a_traitor_the_epoch() {
-    let net = Net::with_committee(4, 4, 1);
+    let net = Net::with_format(Format::FIRST, 4, 1).with_producers(4);
     let (node, now) = (&net.nodes[0], crate::blocks::parts::nanoseconds(net.now));
     let batch = |post: u8, time_ns| {
         Proposal { time_ns, trxs: vec![net.stray_post(post).encode_to_vec()] }.encode()
@@ -61,7 +61,7 @@ fn no_decision_gives_an_earlier_release_another_block_or_a_traitor_the_epoch() {
 
 #[test]
 fn a_producer_that_never_proposes_an_epoch_keeps_no_post_out() {
-    let mut net = Net::with_committee(3, 2, 2);
+    let mut net = Net::with_format(Format::FIRST, 3, 2).with_producers(2);
     let number = Epoch(net.nodes[0].instance().0 + 1_000);
     net.report(0, 2, number);
     net.order_posts(0, 0..3);

@@ -250,7 +250,7 @@ fn an_own_trx_that_expires_is_signed_again() {
 
 #[test]
 fn map_writes_are_executed_and_read() {
-    let mut net = Net::new(1, 19);
+    let mut net = Net::with_format(Format::FIRST, 1, 19);
     let write = |value: &[u8], expected: Option<&[u8]>| MapWrite {
         map: "counters".to_owned(),
         key: b"a".to_vec(),

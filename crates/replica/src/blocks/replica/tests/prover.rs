@@ -7,7 +7,7 @@ use quorate_ledger::encoding::format::Format;
 use quorate_ledger::proofs::anchored::{Basis, Facts, Goal, ProofFile, ProvedClaim};
 use quorate_ledger::proofs::{Level, Trust};
 
-use super::committee::led_in;
+use super::committee::{led, led_in};
 use super::late::{follows, with_states};
 use super::*;
 use crate::blocks::query::prover::{ProveError, Proven, Question, Subject};
@@ -105,7 +105,7 @@ fn every_anchor_leads_to_the_head_and_to_every_block_by_the_links_that_it_lacks(
 
 #[test]
 fn nodes_without_the_early_blocks_tie_an_early_anchor_and_name_what_they_lack() {
-    let mut net = led_in(Format::WITH_HISTORY, 2, 1, 2);
+    let mut net = led(2, 1, 2);
     let post = net.order_posts(0, 100..101)[0];
     let early = anchor(&net);
     let mut net = with_states(net);
@@ -132,7 +132,7 @@ fn nodes_without_the_early_blocks_tie_an_early_anchor_and_name_what_they_lack() 
 
 #[test]
 fn no_anchor_and_no_header_is_a_block_of_a_takeover() {
-    let mut net = led_in(Format::WITH_HISTORY, 2, 2, 3);
+    let mut net = led(2, 2, 3);
     net.order_posts(0, 0..1);
     let before = anchor(&net);
     net.kill(1);
@@ -149,7 +149,7 @@ fn no_anchor_and_no_header_is_a_block_of_a_takeover() {
 
 #[test]
 fn a_copy_of_the_head_proves_what_the_ledger_has_proved_at_that_head_or_nothing() {
-    let mut net = led_in(Format::WITH_HISTORY, 1, 1, 4);
+    let mut net = led(1, 1, 4);
     let post = net.order_posts(0, 0..1)[0];
     let early = anchor(&net);
     net.order_posts(0, 1..2);

@@ -130,7 +130,8 @@ fn several_owners_raise_the_revision_by_a_proposal_that_warns() {
     let state = &net.nodes[0].chain().state;
     let proposal = governance::proposal(state, &id).expect("it is stored").proposal;
     let words = governance::words(&proposal, &governance::Names::State(state)).concat();
-    assert!(words.contains("revision 3") && words.contains("0.6.0"), "{words}");
+    let warning = [&format!("revision {NEWEST}"), "0.7.0", "Update all clients"];
+    assert!(warning.iter().all(|part| words.contains(part)), "{words}");
     all_have(&net, FIRST);
     net.approve(0, &id);
     net.await_view("upgraded", |view| view.number == ViewNumber(2));

@@ -36,7 +36,7 @@ fn is_refused(
 #[test]
 fn a_node_does_not_join_a_group_whose_charter_contradicts_its_seed() {
     let mut net = Net::new(0, 50);
-    let mut owner = GroupConfig { genesis_format: Some(Format::WITH_HISTORY), ..config(0) };
+    let mut owner = config(0);
     owner.descriptor.encryption = Encryption::Private;
     net.join_with(owner);
     is_refused(&mut net, false, "encryption type", |seed| seed.encryption = Encryption::Public);
@@ -45,9 +45,20 @@ fn a_node_does_not_join_a_group_whose_charter_contradicts_its_seed() {
     assert!(net.nodes[1..].iter().all(|node| node.journal.recover().notes.is_empty()));
 }
 
+/// A group of block format 1, which has no charter.
+fn old_private_group(size: u64, seed: u64) -> Net {
+    let mut net = Net::new(0, seed);
+    for index in 0..size {
+        let mut config = GroupConfig { genesis_format: Some(Format::FIRST), ..config(index) };
+        config.descriptor.encryption = Encryption::Private;
+        net.join_with(config);
+    }
+    net
+}
+
 #[test]
 fn in_an_upgraded_group_the_blocks_or_the_state_show_it() {
-    let mut net = Net::with_encryption(Encryption::Private, 1, 51);
+    let mut net = old_private_group(1, 51);
     net.store_states_every(1);
     net.format = Some(Format::WITH_HISTORY);
     net.change(vec![0], 1);
@@ -62,7 +73,7 @@ fn in_an_upgraded_group_the_blocks_or_the_state_show_it() {
 
 #[test]
 fn one_producer_of_two_cannot_make_a_node_doubt_its_seed() {
-    let mut net = Net::with_encryption(Encryption::Private, 2, 52);
+    let mut net = old_private_group(2, 52);
     net.await_view("genesis everywhere", |_| true);
     net.announce(1, AnnounceType::AsProducer);
     net.await_candidates(2);

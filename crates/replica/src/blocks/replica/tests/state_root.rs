@@ -65,7 +65,7 @@ fn a_group_has_no_tree_before_format_4_and_then_proves_older_values_too() {
 
 #[test]
 fn a_certified_block_with_a_wrong_root_is_refused_when_fetched_or_replayed() {
-    let mut net = Net::with_committee(5, 4, 2);
+    let mut net = Net::with_format(Format::FIRST, 5, 2).with_producers(4);
     put(&mut net, "k", "1");
     net.kill(4);
     put(&mut net, "k", "2");

@@ -9,7 +9,7 @@ use crate::blocks::HistoryCheck;
 
 /// A group whose first `n` of `size` nodes make blocks of this format.
 fn old_group(format: u8, size: usize, n: usize, seed: u64) -> Net {
-    let mut net = Net::with_committee(size, 1, seed);
+    let mut net = Net::with_format(Format::FIRST, size, seed).with_producers(1);
     net.format = Some(Format(format));
     (1..n).for_each(|index| _ = net.announce(index, AnnounceType::AsProducer));
     net.await_candidates(n);
@@ -81,7 +81,7 @@ fn groups_of_all_formats_upgrade_under_load() {
 
 #[test]
 fn an_ordinary_change_neither_raises_a_group_to_format_5_nor_lowers_it() {
-    let mut net = Net::with_committee(3, 2, 45);
+    let mut net = Net::with_format(Format::FIRST, 3, 45).with_producers(2);
     assert_eq!(net.nodes[0].chain().view().format, Format::WITH_REFUSALS);
     assert!(net.nodes.iter().all(|node| node.chain().edge.is_none()));
     // The third node takes part in the next change before it has heard of the upgrade.

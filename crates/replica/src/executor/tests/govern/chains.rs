@@ -250,7 +250,7 @@ fn a_member_locks_only_the_keys_that_the_wait_rules_allow() {
         ("wait:broken", "", "new.field"),
         ("*", "", "true"),
     ];
-    let mut main = with_idle_chain(Firms::new(Encryption::Public).revised(), &rules);
+    let mut main = with_idle_chain(Firms::new(Encryption::Public), &rules);
     for (map, key, expected) in [
         ("balances", "Firm c", NOT_LOCKED),
         ("balances", "Firm b", LOCKED),
@@ -274,23 +274,21 @@ fn a_member_locks_only_the_keys_that_the_wait_rules_allow() {
 
 #[test]
 fn wait_rules_have_no_effect_before_revision_3() {
-    let mut firms = Firms::new(Encryption::Public);
-    let revision = [Revision::EXACT.0];
-    firms.world.store(|state| state.put(maps::GROUP, maps::REVISION, revision).expect("it fits"));
+    let firms = Firms::new_at(Revision::EXACT, Encryption::Public);
     let mut main = with_idle_chain(firms, &[("wait:*", "", "false")]);
     assert_eq!(lock_and_add(&mut main, "balances", "Firm c"), LOCKED);
 }
 
 #[test]
 fn a_private_group_has_wait_rules_too() {
-    let firms = Firms::new(Encryption::Private).revised();
+    let firms = Firms::new(Encryption::Private);
     let mut main = with_idle_chain(firms, &[("wait:*", "", "false")]);
     assert_eq!(lock_and_add(&mut main, "public:balances", "Firm c"), NOT_LOCKED);
 }
 
 #[test]
 fn early_and_late_members_know_the_firms_at_the_place_of_a_trx() {
-    let mut main = Main { firms: Firms::new(Encryption::Public).revised(), blocks: Vec::new() };
+    let mut main = Main { firms: Firms::new(Encryption::Public), blocks: Vec::new() };
     let create = main.act(ParallelAction::Create, "store", &[0]);
     main.block(&[main.agreed(vec![rule("store/m", "", Some("isMember(new)")), create])]);
     let pay = |main: &Main| ["Firm d", "Firm e", "Firm f"].map(|name| main.put(0, "m", name));
@@ -311,7 +309,7 @@ fn early_and_late_members_know_the_firms_at_the_place_of_a_trx() {
 
 #[test]
 fn a_draft_for_a_chain_without_rules_sees_the_revision_the_sender_and_the_firms() {
-    let firms = Firms::new(Encryption::Public).revised();
+    let firms = Firms::new(Encryption::Public);
     let rows = Past::for_drafts(firms.state(), &store(), &key(1));
     assert_eq!(governance::revision(&rows), Revision::NEWEST);
     assert_eq!(governance::name_of(&rows, &key(1).address()).as_deref(), Some("Firm b"));

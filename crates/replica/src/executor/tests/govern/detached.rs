@@ -27,7 +27,7 @@ fn refused(reason: Reason) -> Outcome {
 
 impl Firms {
     fn detaching(acts: Vec<Act>) -> Self {
-        let mut firms = Self::new(Encryption::Public).revised();
+        let mut firms = Self::new(Encryption::Public);
         if !acts.is_empty() {
             assert_eq!(firms.decide(acts, &[0, 1]), Ok(Status::Done));
         }
@@ -94,8 +94,8 @@ fn only_its_writer_writes_a_reference_and_only_for_members() {
 
 #[test]
 fn other_groups_take_a_reference_for_an_ordinary_value() {
-    let open = Firms::open(Encryption::Public, Protocol::Bft).revised();
-    for mut firms in [Firms::new(Encryption::Public), open] {
+    let open = Firms::open(Encryption::Public, Protocol::Bft);
+    for mut firms in [Firms::new_at(Revision::FIRST, Encryption::Public), open] {
         for value in [Reference::PREFIX.as_bytes(), ERASED] {
             assert_eq!(firms.store_value(0, "k", value), DONE);
         }
@@ -170,8 +170,7 @@ fn a_member_confirms_each_erasure_once_and_none_in_advance() {
 
 /// A group whose first erasure has this key and time, and the row of that erasure.
 fn with_erasure(revision: Revision, at: &str, time: i64) -> (Firms, ErasureRow) {
-    let mut firms = Firms::new(Encryption::Public);
-    firms.world.store(|state| state.put(maps::GROUP, maps::REVISION, [revision.0]).expect("fits"));
+    let mut firms = Firms::new_at(revision, Encryption::Public);
     firms.now = time;
     let latest = firms.erase_new_value(at);
     assert_eq!((latest.number(), latest.time()), (1, time));

@@ -25,7 +25,9 @@ fn an_order_of_1000_lines_fits_as_one_value() {
     let order = |total: &str| {
         vec![write("orders", "17", Some(&format!(r#"{{"total":{total},"lines":[{lines}]}}"#)))]
     };
-    let mut firms = Firms::ruled(Encryption::Public, &[("orders", "", adds_up)]);
+    let mut firms = Firms::open_at(Revision::FIRST, Encryption::Public, Protocol::Bft);
+    let rules = vec![rule("orders", "", Some(adds_up))];
+    assert_eq!(firms.decide(rules, &[0]), Ok(Status::Done));
     assert_eq!(cause(firms.writes(order("59970"))), Some(BreachCause::Error));
     let mut firms = firms.revised();
     assert_eq!(cause(firms.writes(order("59970.01"))), Some(BreachCause::False));
@@ -45,7 +47,7 @@ fn an_order_of_1000_lines_fits_as_keys_that_are_tied_to_their_head() {
             new.total == writes.map(w, w.map == 'lines' && w.key.startsWith(prefix), {amount}).sum())"
         );
         let rules = [("orders", "", of_heads.as_str()), ("lines", "", of_lines)];
-        let mut firms = Firms::ruled(Encryption::Public, &rules).revised();
+        let mut firms = Firms::ruled(Encryption::Public, &rules);
         let line_at = |number: usize| write("lines", &format!("17/{number}"), Some(line));
         let order = |state: &str, total: u64| {
             let head = format!(r#"{{"state":"{state}","total":{total}}}"#);
@@ -65,7 +67,7 @@ fn an_order_of_1000_lines_fits_as_keys_that_are_tied_to_their_head() {
 
 #[test]
 fn only_the_exact_name_of_a_present_firm_is_a_member() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     let application = governance::Application::sign(
         firms.group(),
         &key(0).address(),
@@ -87,7 +89,7 @@ fn only_the_exact_name_of_a_present_firm_is_a_member() {
 #[test]
 fn a_rule_fails_on_what_its_group_cannot_tell() {
     for expression in ["!isMember(key)", "after('quorate.names', key) == null"] {
-        let mut firms = Firms::ruled(Encryption::Public, &[("m", "", expression)]).revised();
+        let mut firms = Firms::ruled(Encryption::Public, &[("m", "", expression)]);
         assert_eq!(cause(firms.writes(vec![write("m", "k", None)])), Some(BreachCause::Error));
     }
 }

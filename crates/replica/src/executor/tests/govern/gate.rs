@@ -135,7 +135,7 @@ fn decided(firms: &Firms) -> impl PartialEq + std::fmt::Debug + use<> {
 
 #[test]
 fn no_trx_of_one_owner_does_what_two_approvals_do() {
-    let mut firms = Firms::new(Encryption::Private);
+    let mut firms = Firms::new_at(Revision::FIRST, Encryption::Private);
     let mut acts = 0;
     for kind in (0..64).filter_map(|number| TrxType::try_from(number).ok()) {
         for (payload, is_act) in attempts(&mut firms, kind) {
@@ -209,7 +209,6 @@ fn a_closed_group_takes_what_the_role_of_a_sender_allows() {
 
 #[test]
 fn earlier_formats_take_no_proposal() {
-    let mut firms = Firms::open(Encryption::Public, Protocol::Poa);
-    firms.world.view.format = Format::WITH_REFUSALS;
+    let mut firms = Firms { world: old_world(Format::WITH_REFUSALS), now: NOW };
     assert_eq!(firms.decide(vec![firms.set("a", "1")], &[0]), Err(Reason::OldFormat));
 }

@@ -23,10 +23,7 @@ const fn failed(write: u16) -> TrxResult {
 }
 
 fn at_revision(revision: Revision) -> Firms {
-    let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
-    firms
-        .world
-        .store(|state| state.put(maps::GROUP, maps::REVISION, [revision.0]).expect("it fits"));
+    let mut firms = Firms::open_at(revision, Encryption::Public, Protocol::Bft);
     assert_eq!(firms.send(0, TrxType::MapWrite, put_if("price", &[])), DONE);
     firms
 }

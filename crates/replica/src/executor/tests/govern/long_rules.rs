@@ -13,11 +13,7 @@ use crate::limits::{MAX_BATCH_UNITS, MAX_RULES, MAX_TRX_UNITS};
 const KIB: usize = 1024;
 
 fn at_revision(revision: Revision) -> Firms {
-    let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
-    firms.world.store(|state| {
-        state.put(maps::GROUP, maps::REVISION, [revision.0]).expect("it fits");
-    });
-    firms
+    Firms::open_at(revision, Encryption::Public, Protocol::Bft)
 }
 
 fn padded(expression: &str, bytes: usize) -> String {

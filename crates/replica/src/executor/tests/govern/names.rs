@@ -22,7 +22,7 @@ impl Firms {
 
 #[test]
 fn no_block_of_revision_0_has_a_spelled_name() {
-    let mut firms = Firms::new(Encryption::Public);
+    let mut firms = Firms::new_at(Revision::FIRST, Encryption::Public);
     let mut refusals = vec![firms.register(3, 6, "Büro")];
     for act in [named(5, "Müller"), firms.invitation(20, "O'Brien", Role::Reader, None)] {
         let proposal = firms.draft(0, vec![act]);
@@ -45,14 +45,14 @@ fn no_block_of_revision_0_has_a_spelled_name() {
 
 #[test]
 fn the_first_block_of_a_new_group_has_its_revision_and_keeps_it() {
-    let mut firms = Firms::open(Encryption::Public, Protocol::Bft).revised();
+    let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
     assert_eq!(firms.decide(vec![named(5, "Müller")], &[0]), Ok(Status::Done));
     assert_eq!(governance::revision(firms.state()), Revision::NEWEST);
 }
 
 #[test]
 fn rules_and_chains_see_the_spelling_and_the_rows_have_the_plain_form() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     let invites = firms.invitation(20, "Mærsk A/S", Role::Writer, None);
     assert_eq!(firms.decide(vec![invites], &[0, 1]), Ok(Status::Done));
     assert_eq!([firms.join(20, 5), firms.register(5, 6, "Büro (Süd)")], [DONE, DONE]);
@@ -87,7 +87,7 @@ fn rules_and_chains_see_the_spelling_and_the_rows_have_the_plain_form() {
 
 #[test]
 fn no_spelling_poses_as_another_member() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     let acts = vec![named(5, "Müller GmbH"), named(6, "Novo A"), named(7, "Novo A/S")];
     assert_eq!(firms.decide(acts, &[0, 1]), Ok(Status::Done));
     assert_eq!(firms.register(6, 10, "B"), DONE);

@@ -145,7 +145,7 @@ fn an_add_in_a_chain_makes_the_groups_part_wait_and_no_add_guesses_a_waiting_val
 
 #[test]
 fn no_block_of_an_earlier_format_has_them() {
-    let mut world = world();
+    let mut world = old_world(Format::FIRST);
     let versioned = MapWrite::set_if_version("m", b"k", Version::CONVERTED, b"v");
     let [good, add, versioned] = [write("m", "k", Some("v")), add("k", 1), versioned]
         .map(|write| world.trx(&member(1), TrxType::MapWrite, &trx(&[write]).1));

@@ -53,7 +53,7 @@ fn item(entries: Vec<MapWrite>) -> Vec<u8> {
 impl Firms {
     /// A group of one owner whose map `m` has an index on the list `n`.
     fn with_list_index() -> Self {
-        let mut firms = Self::open(Encryption::Public, Protocol::Bft).revised();
+        let mut firms = Self::open(Encryption::Public, Protocol::Bft);
         assert_eq!(firms.decide(vec![index("m", "n", "n[]")], &[0]), Ok(Status::Done));
         firms
     }
@@ -109,9 +109,7 @@ impl Firms {
 
 #[test]
 fn only_revision_3_takes_the_acts() {
-    let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
-    let revision = [Revision::EXACT.0];
-    firms.world.store(|state| state.put(maps::GROUP, maps::REVISION, revision).expect("it fits"));
+    let mut firms = Firms::open_at(Revision::EXACT, Encryption::Public, Protocol::Bft);
     for act in [index("m", "a", "n"), removal("a")] {
         assert_eq!(Act::from_bytes(&act.to_bytes()).as_ref(), Ok(&act));
         assert_eq!(firms.decide(vec![act], &[0]), Err(Reason::OldFormat));
@@ -126,7 +124,7 @@ fn no_block_takes_the_upgrade_of_a_cft_group() {
 
 #[test]
 fn an_index_needs_a_free_name_a_readable_map_and_room() {
-    let mut firms = Firms::open(Encryption::Public, Protocol::Bft).revised();
+    let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
     let most = (0..MAX_MAP_INDEXES).map(|name| index("m", &name.to_string(), "n"));
     assert_eq!(firms.decide(most.collect(), &[0]), Ok(Status::Done));
     for acts in [
@@ -143,7 +141,7 @@ fn an_index_needs_a_free_name_a_readable_map_and_room() {
     let first = ordered_indexes(firms.state()).next().expect("an index");
     assert_eq!((first.definition.sort.as_str(), first.number), ("total", MAX_MAP_INDEXES as u64));
 
-    let mut private = Firms::open(Encryption::Private, Protocol::Bft).revised();
+    let mut private = Firms::open(Encryption::Private, Protocol::Bft);
     assert_eq!(private.decide(vec![index("m", "a", "n")], &[0]), Err(Reason::InvalidAct));
     assert_eq!(private.decide(vec![index("public:m", "a", "n")], &[0]), Ok(Status::Done));
 }
@@ -195,7 +193,7 @@ fn a_block_takes_only_the_trxs_whose_rows_fit() {
 
 #[test]
 fn the_quota_covers_the_rows_and_gets_them_back() {
-    let mut plain = Firms::open(Encryption::Public, Protocol::Bft).revised();
+    let mut plain = Firms::open(Encryption::Public, Protocol::Bft);
     let mut firms = Firms::with_list_index();
     for group in [&mut plain, &mut firms] {
         assert_eq!(group.write_as(1, vec![list("a", 0..5)]), DONE);
@@ -252,7 +250,7 @@ fn writes_wait_for_a_chain_only_if_one_trx_can_release_their_rows() {
 
 #[test]
 fn an_index_that_is_added_while_writes_wait_does_not_stop_the_chain() {
-    let mut firms = Firms::open(Encryption::Public, Protocol::Bft).revised();
+    let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
     firms.found_store();
     let too_many = MAX_PENDING_ROWS / (2 * MAX_ELEMENTS) + 1;
     let long_lists = (0..too_many).map(|key| list(key, 0..MAX_ELEMENTS)).collect();

@@ -25,8 +25,8 @@ fn uninviting(name: &str) -> Intent {
 
 impl Firms {
     /// A closed group whose founder owns it with a founder's threshold of 1, and has the writer 3.
-    fn plain() -> Self {
-        let mut firms = Self::open(Encryption::Public, Protocol::Bft);
+    fn plain(revision: Revision) -> Self {
+        let mut firms = Self::open_at(revision, Encryption::Public, Protocol::Bft);
         let acts = vec![admit_as(0, Role::Partner), admit_as(3, Role::Writer), Act::Close];
         assert_eq!(firms.decide(firms.with_key(acts), &[0]), DECIDED);
         firms
@@ -70,7 +70,7 @@ impl Firms {
 
 #[test]
 fn a_chosen_threshold_returns_with_a_join_a_promotion_and_an_added_owner() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     firms.carry(owning(&[0, 1, 2], 3), &[0, 1, 2]);
     assert!(firms.carry(Intent::Remove(key(2)), &[0, 1, 2]).is_empty());
     assert_eq!(firms.carry(Intent::Role(key(1), Role::Writer), &[0, 1]), ["Firm a"]);
@@ -101,7 +101,7 @@ fn a_chosen_threshold_returns_with_a_join_a_promotion_and_an_added_owner() {
 
 #[test]
 fn a_sole_owner_gets_a_majority_at_both_revisions() {
-    for mut firms in [Firms::plain(), Firms::plain().revised()] {
+    for mut firms in [Firms::plain(Revision::FIRST), Firms::plain(Revision::NEWEST)] {
         let before = firms.state().clone();
         firms.carry(inviting(21, "Fay", Role::Reader, None), &[0]);
         assert!(firms.carry(inviting(20, "Eve", Role::Partner, None), &[0]).is_empty());
@@ -115,7 +115,7 @@ fn a_sole_owner_gets_a_majority_at_both_revisions() {
 
 #[test]
 fn an_invitation_of_release_0_4_0_keeps_its_effect_until_the_next_one_or_the_upgrade() {
-    let mut firms = Firms::plain();
+    let mut firms = Firms::plain(Revision::FIRST);
     let acts = vec![firms.invitation(20, "Eve", Role::Partner, None)];
     let said = Alone::after(&firms.draft(0, acts.clone()), &Names::State(firms.state()));
     assert_eq!(said.names, ["Firm a", "Eve"]);
@@ -132,7 +132,7 @@ fn an_invitation_of_release_0_4_0_keeps_its_effect_until_the_next_one_or_the_upg
 
 #[test]
 fn a_threshold_of_one_holds_if_a_proposal_has_chosen_it() {
-    let mut firms = Firms::plain().revised();
+    let mut firms = Firms::plain(Revision::NEWEST);
     assert_eq!(firms.carry(owning(&[0], 1), &[0]), ["Firm a"]);
     firms.carry(inviting(21, "Fay", Role::Partner, None), &[0]);
     assert_eq!(firms.carry(inviting(20, "Eve", Role::Partner, None), &[0]), ["Firm a", "Eve"]);
@@ -142,7 +142,7 @@ fn a_threshold_of_one_holds_if_a_proposal_has_chosen_it() {
 
 #[test]
 fn the_invitations_of_a_sole_owner_stay_open_and_visible_after_a_join() {
-    for mut firms in [Firms::plain(), Firms::plain().revised()] {
+    for mut firms in [Firms::plain(Revision::FIRST), Firms::plain(Revision::NEWEST)] {
         firms.carry(inviting(20, "Eve", Role::Partner, None), &[0]);
         firms.carry(inviting(21, "Shadow", Role::Partner, None), &[0]);
         firms.carry(inviting(22, "Gil", Role::Partner, Some(7)), &[0]);
@@ -158,7 +158,9 @@ fn the_invitations_of_a_sole_owner_stay_open_and_visible_after_a_join() {
 
 #[test]
 fn the_owners_end_one_invitation_at_both_revisions() {
-    for mut firms in [Firms::new(Encryption::Public), Firms::new(Encryption::Public).revised()] {
+    for mut firms in
+        [Firms::new_at(Revision::FIRST, Encryption::Public), Firms::new(Encryption::Public)]
+    {
         for (secret, name) in [(20, "Eve"), (21, "Fay"), (22, "Gil")] {
             firms.carry(inviting(secret, name, Role::Writer, None), &[0, 1]);
         }
@@ -182,7 +184,7 @@ fn the_owners_end_one_invitation_at_both_revisions() {
 
 #[test]
 fn the_owners_forbid_unbound_invitations() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     firms.carry(inviting(20, "Eve", Role::Writer, None), &[0, 1]);
     firms.carry(inviting(21, "Fay", Role::Writer, Some(6)), &[0, 1]);
     firms.carry(Intent::BoundInvitations(true), &[0, 1]);
@@ -201,7 +203,7 @@ fn the_owners_forbid_unbound_invitations() {
 
 #[test]
 fn no_block_of_revision_0_has_a_new_act() {
-    let mut firms = Firms::new(Encryption::Public);
+    let mut firms = Firms::new_at(Revision::FIRST, Encryption::Public);
     firms.carry(inviting(20, "Eve", Role::Writer, None), &[0, 1]);
     let uninvite = Act::Uninvite { key: key(20), name: "Eve".parse().expect("a name") };
     for act in [Act::Threshold(0), uninvite, Act::BoundInvitations(true)] {

@@ -89,7 +89,7 @@ fn only_writers(numbers: &[u64]) -> Act {
 
 #[test]
 fn the_inviter_cannot_use_an_invitation_whose_approver_has_named_a_key() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     let id = firms.propose(0, vec![firms.invitation(SECRET, "Eve", Role::Partner, None)]);
     let vote = Vote::sign_for(&member(1), &id, key(5));
     let stripped = Message::Vote { proposal: id, vote: Vote { binding: None, ..vote } };
@@ -101,7 +101,7 @@ fn the_inviter_cannot_use_an_invitation_whose_approver_has_named_a_key() {
 
 #[test]
 fn no_block_of_the_first_revision_takes_a_named_key_or_a_replacement() {
-    let mut firms = Firms::new(Encryption::Public);
+    let mut firms = Firms::new_at(Revision::FIRST, Encryption::Public);
     let id = firms.propose(0, vec![firms.invitation(SECRET, "Eve", Role::Partner, None)]);
     assert_eq!(firms.register(3, 6, "till"), DONE);
     let bound = Message::Vote { proposal: id, vote: Vote::sign_for(&member(1), &id, key(5)) };
@@ -118,7 +118,7 @@ fn no_block_of_the_first_revision_takes_a_named_key_or_a_replacement() {
 
 #[test]
 fn a_member_keeps_all_that_it_has_under_each_next_key() {
-    let mut firms = Firms::new(Encryption::Private).revised();
+    let mut firms = Firms::new(Encryption::Private);
     let account = key(2).address();
     assert_eq!(firms.register(2, 6, "till"), DONE);
     firms.agree_on(only_writers(&[2, 6]));
@@ -158,7 +158,7 @@ fn a_member_keeps_all_that_it_has_under_each_next_key() {
 
 #[test]
 fn a_next_key_escapes_no_list_role_or_removal() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     assert_eq!(firms.register(3, 6, "till"), DONE);
     firms.agree_on(firms.denying(3, ActionType::Add));
     assert_eq!(firms.replace((3, 7), &[0, 1]), Ok(Status::Done));
@@ -180,7 +180,7 @@ fn a_next_key_escapes_no_list_role_or_removal() {
 
 #[test]
 fn no_owner_gets_the_vote_of_another_by_a_replacement() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     let (acts, owners) = (firms.with_key(vec![replacing(2)]), governance::owners(firms.state()));
     let proposal = firms.draft(0, acts.clone());
     // The proposer names a key of its own, and relays the approval of an owner that has named the true one.
@@ -204,7 +204,7 @@ fn no_owner_gets_the_vote_of_another_by_a_replacement() {
 
 #[test]
 fn two_owners_that_must_both_approve_still_must_after_a_replacement() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     firms.agree_on(Act::Owners(owners_of(2, &[0, 1])));
     assert_eq!(firms.replace((1, 7), &[0]), Ok(Status::Open));
     assert_eq!(firms.replace((1, 7), &[0, 1]), Ok(Status::Done));
@@ -213,7 +213,7 @@ fn two_owners_that_must_both_approve_still_must_after_a_replacement() {
 
 #[test]
 fn a_sponsor_gives_its_application_a_new_key_under_the_same_name() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     assert_eq!(firms.register(3, 6, "till"), DONE);
     firms.agree_on(only_writers(&[6]));
     firms.agree_on(rule("public:m", "", Some("sender.name == 'Firm d/till'")));
@@ -244,7 +244,7 @@ fn list_with_applications() -> Vec<u8> {
 
 #[test]
 fn a_list_admits_the_applications_of_a_firm_under_all_keys_until_its_removal() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     firms.agree_on(Act::of_trx(TrxType::Writers, &list_with_applications()).expect("an item"));
     assert_eq!(firms.register(2, 6, "till"), DONE);
     assert_eq!(firms.register(3, 5, "till"), DONE);
@@ -268,10 +268,7 @@ fn a_list_admits_the_applications_of_a_firm_under_all_keys_until_its_removal() {
 
 #[test]
 fn no_block_of_revision_1_takes_a_list_with_applications() {
-    let mut firms = Firms::new(Encryption::Public);
-    firms.world.store(|state| {
-        state.put(maps::GROUP, maps::REVISION, [Revision::LASTING.0]).expect("it fits");
-    });
+    let mut firms = Firms::new_at(Revision::LASTING, Encryption::Public);
     let act = Act::of_trx(TrxType::Writers, &list_with_applications()).expect("an item");
     assert_eq!(firms.decide(vec![act], &[0, 1]), Err(Reason::InvalidAct));
     let direct = firms.send(0, TrxType::Writers, list_with_applications());

@@ -38,7 +38,7 @@ impl Firms {
 
 #[test]
 fn revision_0_names_the_limit_that_ended_proposals_fill_and_the_upgrade_lifts_it() {
-    let mut firms = Firms::new(Encryption::Public);
+    let mut firms = Firms::new_at(Revision::FIRST, Encryption::Public);
     let waiting = firms.propose(1, vec![firms.set("a", "1")]);
     firms.fill(MAX_STORED_PROPOSALS);
     let next = agreed(&firms.quota(0, 1), &[0, 1]);
@@ -61,7 +61,7 @@ fn revision_0_names_the_limit_that_ended_proposals_fill_and_the_upgrade_lifts_it
 
 #[test]
 fn a_proposal_that_is_pushed_out_blocks_no_other_and_never_takes_effect_again() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new_at(Revision::FIRST, Encryption::Public).revised();
     let (first, slow) = (firms.quota(0, 1), firms.quota(0, 2));
     assert_eq!(
         [agreed(&first, &[0, 1]), agreed(&slow, &[0])].map(|it| firms.say(0, &it)),
@@ -87,7 +87,7 @@ fn a_proposal_that_is_pushed_out_blocks_no_other_and_never_takes_effect_again() 
 
 #[test]
 fn large_proposals_push_out_as_many_bytes() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new_at(Revision::FIRST, Encryption::Public).revised();
     firms.fill(MAX_STORED_PROPOSALS);
     let stored = firms.state().len(maps::PROPOSALS);
     assert_eq!(
@@ -99,7 +99,7 @@ fn large_proposals_push_out_as_many_bytes() {
 
 #[test]
 fn open_proposals_keep_their_limit_and_all_expire() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     assert_eq!(firms.say(0, &agreed(&firms.quota(0, 0), &[0, 1])), DONE);
     let proposes = |_| (TrxType::Govern, agreed(&firms.quota(0, 1), &[0]).to_bytes());
     let proposals = Vec::from_iter((0..=MAX_OPEN_PROPOSALS).map(proposes));
@@ -115,7 +115,7 @@ fn open_proposals_keep_their_limit_and_all_expire() {
 
 #[test]
 fn a_block_reads_only_a_sample_of_the_ended_proposals() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     firms.fill(500);
     assert_eq!(firms.put(0), DONE);
     let reads = super::sponsors::rows_read(&firms, |state, position| {

@@ -89,7 +89,7 @@ impl Firms {
 
 #[test]
 fn the_upgrade_lifts_the_limit_of_applications() {
-    let mut firms = Firms::new(Encryption::Public);
+    let mut firms = Firms::new_at(Revision::FIRST, Encryption::Public);
     firms.sponsor(MAX_APPLICATIONS as u64);
     assert!(
         firms
@@ -108,7 +108,7 @@ fn the_upgrade_lifts_the_limit_of_applications() {
 #[test]
 fn no_step_reads_more_rows_for_more_applications() {
     let reads = [2, 2_000].map(|count| {
-        let mut firms = Firms::new(Encryption::Public).revised();
+        let mut firms = Firms::new(Encryption::Public);
         firms.sponsor(count);
         let admits = agreed(&firms.draft(0, vec![admit_as(5, Role::Reader)]), &[0, 1]);
         [firms.registration(6, "till"), admits, firms.removal()].map(|message| {
@@ -124,7 +124,7 @@ fn no_step_reads_more_rows_for_more_applications() {
 
 #[test]
 fn all_applications_end_with_their_sponsor_and_their_rows_follow() {
-    let mut firms = Firms::new(Encryption::Public).revised();
+    let mut firms = Firms::new(Encryption::Public);
     firms.sponsor(2 * MAX_MARKED_AT_ONCE as u64);
     assert_eq!(
         [firms.register(3, 6, "zzz"), firms.register(2, 7, "till"), firms.put(6)],

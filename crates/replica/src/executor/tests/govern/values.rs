@@ -165,10 +165,9 @@ fn a_changed_rule_holds_for_the_next_write_of_the_same_sender() {
 
 #[test]
 fn no_rule_is_set_that_could_not_be_enforced() {
-    let mut firms = Firms::ruled(
-        Encryption::Private,
-        &[("public:m", "", "new == 1 || get('secret', key) == null")],
-    );
+    let mut firms = Firms::open_at(Revision::FIRST, Encryption::Private, Protocol::Bft);
+    let reads_a_secret = rule("public:m", "", Some("new == 1 || get('secret', key) == null"));
+    assert_eq!(firms.decide(vec![reads_a_secret], &[0]), Ok(Status::Done));
     let long = format!("true{}", " ".repeat(4092));
     let many = (0..MAX_RULE_BYTES / 4096).map(|n| rule("public:n", &n.to_string(), Some(&long)));
     let mut many: Vec<_> = many.collect();
@@ -318,8 +317,8 @@ fn from_revision_1_on_a_rule_compares_all_digits_and_has_the_later_functions() {
         rule("text", "", Some("text(new) == '1.50'")),
     ];
     for is_revised in [false, true] {
-        let firms = Firms::open(Encryption::Public, Protocol::Bft);
-        let mut firms = if is_revised { firms.revised() } else { firms };
+        let revision = if is_revised { Revision::NEWEST } else { Revision::FIRST };
+        let mut firms = Firms::open_at(revision, Encryption::Public, Protocol::Bft);
         assert_eq!(firms.decide(rules.to_vec(), &[0]), Ok(Status::Done));
         for (old, new) in [("90071992547409.91", "90071992547409.90"), ("0e12345", "0e99999")] {
             assert_eq!(firms.writes(vec![write("once", old, Some(old))]), DONE);
@@ -333,7 +332,7 @@ fn from_revision_1_on_a_rule_compares_all_digits_and_has_the_later_functions() {
 
 #[test]
 fn an_int_of_a_rule_is_exactly_what_add_takes() {
-    let mut firms = Firms::open(Encryption::Public, Protocol::Bft).revised();
+    let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
     let ints = rule("m", "", Some("type(new) == int"));
     assert_eq!(firms.decide(vec![ints], &[0]), Ok(Status::Done));
     let edges = ["-9223372036854775808", "9223372036854775807", "9223372036854775808"];

@@ -103,10 +103,7 @@ fn what_forbids_the_mark_forbids_a_request() {
 
 #[test]
 fn no_block_of_revision_1_takes_a_request() {
-    let mut firms = Firms::new(Encryption::Public);
-    firms.world.store(|state| {
-        state.put(maps::GROUP, maps::REVISION, [Revision::LASTING.0]).expect("it fits");
-    });
+    let mut firms = Firms::new_at(Revision::LASTING, Encryption::Public);
     firms.attach_all(0, &[10]);
     assert_eq!(reason(firms.ask_to_erase(0, None)), Reason::OldFormat);
     assert_eq!(firms.revised().ask_to_erase(0, None), DONE);

@@ -23,7 +23,7 @@ fn small(key: usize) -> MapWrite {
 
 /// A group whose map `m` has so many huge values, and an index without a list.
 fn with_huge_values(count: usize) -> Firms {
-    let mut firms = Firms::open(Encryption::Public, Protocol::Bft).revised();
+    let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
     assert_eq!(firms.decide(vec![index("m", "n", "n")], &[0]), Ok(Status::Done));
     (0..count).for_each(|key| assert_eq!(firms.writes(vec![padded(key, HUGE)]), DONE));
     firms
