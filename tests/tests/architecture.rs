@@ -520,6 +520,10 @@ fn commands_read_files_anchors_and_times_only_through_the_common_readers() {
         "cli/src/commands/keys/file.rs: File::open",
         // It waits for the end of its parent's pipe.
         "cli/src/commands/node.rs: stdin()",
+        // Its message must not show the path, which may be the secret itself.
+        "cli/src/commands/sink.rs: text::read(",
+        // It opens a file for writing.
+        "cli/src/dev/rules/network.rs: File::open",
         // It compares the first bytes of a file that it may have written itself.
         "cli/src/dev/rules/ownership.rs: File::open",
     ];
