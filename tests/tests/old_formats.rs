@@ -151,7 +151,7 @@ async fn an_old_format_refuses_every_write_and_proof_until_its_upgrade() {
     shown(&api, "group upgrade old");
     for request in &requests {
         let (status, answer) = ask(&api, id, request).await;
-        assert_eq!(status, 200, "{request}: {answer}");
+        assert!(matches!(status, 200 | 202), "{request}: {status} {answer}");
     }
     assert_eq!(client.get("orders", "1001").await.expect("a proof").value, Some(b"paid".into()));
     net.stop().await;

@@ -188,14 +188,16 @@ fn no_lie_of_a_proxy_is_believed() {
             let mut unsigned = genuine.clone();
             unsigned["value"] = STANDARD.encode("lost").into();
             let [ours, theirs] = [0, 1].map(|group| world.groups[group].0.clone());
-            for (lie, expected) in [
+            let lies = [
                 (Lie::Proof(unsigned), "paid"),
                 (Lie::Proof(changed(genuine)), "false"),
                 (Lie::Proof(older), "stale"),
                 (Lie::Proof(world.proof(0, "1002").await), "false"),
                 (Lie::Proof(world.proof(1, "1001").await), "false"),
                 (Lie::Proof(Value::Null), "false"),
-            ] {
+            ];
+            // A group with blocks proves from an anchor. The module `anchors` tells the same lies about such proofs.
+            for (lie, expected) in lies.into_iter().filter(|_| protocol == "cft") {
                 world.tell(lie);
                 // The other clients have only what an earlier run has stored: with an anchor, without, or only that.
                 let stored = [

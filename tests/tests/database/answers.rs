@@ -12,7 +12,7 @@ fn post(data: &str) -> String {
 #[tokio::test]
 async fn a_post_with_an_idempotency_key_is_ordered_once() {
     for flags in ["", "--private"] {
-        let mut db = Database::new(&format!("--consensus bft {flags}"), 0).await;
+        let mut db = Database::new(format!("--consensus bft {flags}").trim_end(), 0).await;
         db.cluster.set_settings(&[("ledger.batch_signatures", "true")]);
         db.cluster.add("u1", Role::User).await;
         db.group.join(db.cluster.node("u1")).await.expect("u1 joins");

@@ -211,12 +211,12 @@ async fn rules_and_lists_bind_the_member_of_a_token_on_every_path() {
     assert_eq!(db.writes(&token, "both").await, [200; 5]);
     assert_eq!(db.ask("p1", "GET kv/m/hers?consistency=linearizable").await.text, "old");
 
-    db.deny("MAP_WRITE").await;
-    assert_eq!(db.writes(&token, "both").await, [403; 5]);
     let line = format!(r#"POST {CHAIN} {{"entries": [{{"map": "m", "key": "k", "value": "v"}}]}}"#);
     db.send("p1", &line, &remote(&token)).await.is(200);
     db.deny("PARALLEL").await;
     db.send("p1", &line, &remote(&token)).await.is(403);
+    db.deny("MAP_WRITE").await;
+    assert_eq!(db.writes(&token, "both").await, [403; 5]);
     // A denial ends the tokens from before it, so this one is made afterwards.
     db.deny("POST").await;
     let post = r#"POST /api/v1/group/GROUP/content {"data": {}}"#;

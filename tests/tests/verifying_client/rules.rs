@@ -61,7 +61,8 @@ async fn rules_and_their_refusals_are_proved() {
 
     let made_up = ValueRule { map: "audit".into(), ..rules[1].clone() };
     for listed in [json!([rules[0]]), json!([rules[0], rules[0]]), json!([rules[0], made_up])] {
-        world.tell(Lie::Answer("/rules", json!({ "rules": listed })));
+        world
+            .tell(Lie::Answer("/rules", json!({ "rules": listed, "exact": true, "strict": true })));
         assert!(matches!(own.rules().await, Err(Error::False(_))), "{listed}");
     }
     world.tell(Lie::Request("new >= 1".into(), "new >= 2".into()));
