@@ -434,10 +434,10 @@ bench: lab program wheel npm-package $(OLD) ## Measure the figures of docs/devel
 	$(BENCH) ledger --write target/benchmarks.md
 
 sim-long: lab ## Ten thousand seeds of the simulator for each protocol, and the large models.
-	$(LAB) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000
-	$(LAB) sim --protocol poa --nodes 7 --faulty 2 --basic --seeds 5000
-	$(LAB) sim --protocol bft --nodes 4 --faulty 1 --seeds 5000
-	$(LAB) sim --protocol bft --nodes 7 --faulty 2 --basic --seeds 5000
+	$(LAB) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000
+	$(LAB) sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
+	$(LAB) sim --protocol bft --nodes 4 --faulty 1 --seeds 5000 --seed 10000
+	$(LAB) sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
 	$(LAB) sim --protocol cft --nodes 3 --seeds 5000
 	$(LAB) sim --protocol cft --nodes 5 --seeds 5000
 	$(LAB) sim --protocol poa --audit --faulty 0 --late --seeds 1000
@@ -462,12 +462,6 @@ sim-long: lab ## Ten thousand seeds of the simulator for each protocol, and the 
 	$(LAB) sim --protocol poa --chains --seeds 1000
 	$(LAB) sim --protocol bft --chains --seeds 1000
 	$(LAB) sim --protocol cft --chains --seeds 1000
-	$(LAB) sim --protocol bft --clean-stops --seeds 200
-	$(LAB) sim --protocol poa --upgrade --seeds 500
-	$(LAB) sim --protocol poa --upgrade --audit --faulty 0 --late --seeds 500
-	$(LAB) sim --protocol bft --upgrade --faulty 0 --seeds 500
-	$(LAB) sim --protocol bft --upgrade --chains --seeds 200
-	$(LAB) sim --protocol bft --upgrade --consortium --rules --faulty 0 --nodes 3 --seeds 500
 	cargo test --locked --workspace --tests -- ::large_model_ --ignored --nocapture
 
 -include packaging/dist.mk packaging/cross.mk deploy/deploy.mk docs/site.mk

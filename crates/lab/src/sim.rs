@@ -42,9 +42,6 @@ pub fn run(args: &SimArgs) -> Result<Report> {
         losses: args.losses,
         objections: args.objections,
         detached: args.detached,
-        upgrade: args.upgrade,
-        basic: args.basic,
-        clean_stops: args.clean_stops,
         trace: args.trace,
     };
     if options.faulty > options.nodes {
@@ -58,9 +55,6 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     }
     if !byzantine && options.consortium {
         return Err(CliError::usage("--consortium is for poa and bft"));
-    }
-    if !byzantine && options.upgrade {
-        return Err(CliError::usage("--upgrade is for poa and bft"));
     }
     if options.losses && (!byzantine || options.nodes < 4 || options.faulty > 0) {
         return Err(CliError::usage(

@@ -1,27 +1,12 @@
 //! Consortia under faults, with an owner that schemes.
 
 use quorate_ledger::encoding::revision::Revision;
-use quorate_simulator::world::Plan;
-use quorate_simulator::{Options, Protocol, run};
+use quorate_simulator::{FULL_POOLS_FROM, KEYS_FROM, Options, Protocol, plan, run};
 
-use crate::{holds_with, share};
+use crate::share;
 
 fn options(protocol: Protocol, partners: usize, faulty: usize, seeds: u64) -> Options {
-    Options { faulty, seeds, consortium: true, ..Options::basic(protocol, partners, 1) }
-}
-
-/// The optional workloads include the management of keys, in the seeds that are no multiples of three.
-fn with_keys(first: u64, options: Options) -> Options {
-    Options { first, basic: false, ..options }
-}
-
-/// Omits the two workloads that take the most time.
-pub fn without_load(plan: Plan) -> Plan {
-    Plan { rushes: false, ordered_indexes: false, ..plan }
-}
-
-pub fn upgrading_from(revision: Revision, plan: Plan) -> Plan {
-    Plan { revision, raises_revision: true, ..without_load(plan) }
+    Options { faulty, seeds, consortium: true, ..Options::new(protocol, partners, 1) }
 }
 
 fn holds(options: &Options, happened: &[&str]) {
@@ -42,6 +27,7 @@ fn members_come_and_go_and_no_scheme_succeeds() {
             "lockout_proposed",
             "partner_lost",
             "quota_refusal",
+            "revision_raised",
             "scheme_bad_wrap",
             "scheme_direct_act",
             "scheme_forged_votes",
@@ -58,9 +44,8 @@ fn members_come_and_go_and_no_scheme_succeeds() {
 
 #[test]
 fn no_replaced_key_acts_and_an_invitation_admits_only_the_named_key_until_it_ends() {
-    holds_with(
-        &with_keys(175, options(Protocol::Bft, 2, 0, share(32))),
-        without_load,
+    holds(
+        &Options { first: KEYS_FROM + 25, ..options(Protocol::Bft, 2, 0, share(32)) },
         &[
             "application_replaced",
             "invitation_ended",
@@ -81,18 +66,18 @@ fn no_replaced_key_acts_and_an_invitation_admits_only_the_named_key_until_it_end
 #[test]
 #[ignore = "slow"]
 fn owners_replace_keys_beside_a_faulty_producer_and_under_rules() {
+    let first = KEYS_FROM + 1;
     for protocol in [Protocol::Bft, Protocol::Poa] {
-        holds(&with_keys(151, options(protocol, 4, 1, share(16))), &["key_replaced"]);
+        holds(&Options { first, ..options(protocol, 4, 1, share(16)) }, &["key_replaced"]);
     }
-    let trading = Options { rules: true, ..options(Protocol::Bft, 3, 0, share(16)) };
-    holds(&with_keys(151, trading), &["key_replaced", "deal_done"]);
+    let trading = Options { first, rules: true, ..options(Protocol::Bft, 3, 0, share(16)) };
+    holds(&trading, &["key_replaced", "deal_done"]);
 }
 
 #[test]
 fn one_of_two_partners_replaces_the_key_of_the_lost_one() {
-    holds_with(
-        &with_keys(164, options(Protocol::Bft, 2, 0, 1)),
-        without_load,
+    holds(
+        &Options { first: 164, ..options(Protocol::Bft, 2, 0, 1) },
         &["lost_key_to_replace", "takeover", "key_replaced"],
     );
 }
@@ -100,21 +85,27 @@ fn one_of_two_partners_replaces_the_key_of_the_lost_one() {
 #[test]
 #[ignore = "slow"]
 fn seeds_stay_at_each_revision_and_upgrade_from_each_older_one() {
-    let revisions = u64::from(Revision::NEWEST.0);
-    let old = Options { upgrade: true, ..options(Protocol::Bft, 2, 0, share(32).max(revisions)) };
-    let old = with_keys(1, old);
-    let counts = holds_with(&old, without_load, &["revision_raised", "key_replaced"]);
-    assert_eq!(counts.0["revision_raised"], old.seeds);
-    holds_with(&old, |plan| Plan { raises_revision: false, ..without_load(plan) }, &[]);
+    let options = options(Protocol::Bft, 2, 0, 1);
+    let seed_with = |revision: Revision, raises: bool| {
+        (KEYS_FROM + 1..KEYS_FROM + 100).find(|seed| {
+            let plan = plan(&options, *seed);
+            plan.revision == revision && plan.raises_revision == raises
+        })
+    };
+    for revision in (0..=Revision::NEWEST.0).map(Revision) {
+        assert!(seed_with(revision, false).is_some(), "no seed stays at revision {revision}");
+    }
+    for revision in (0..Revision::NEWEST.0).map(Revision) {
+        let first = seed_with(revision, true).expect("a seed upgrades from each older revision");
+        holds(&Options { first, ..options.clone() }, &["revision_raised", "key_replaced"]);
+    }
 }
 
 #[test]
 fn a_long_rule_has_to_wait_for_the_upgrade_and_then_refuses_writes() {
-    holds_with(
-        &with_keys(188, options(Protocol::Bft, 2, 0, 1)),
-        |plan| upgrading_from(Revision::EXACT, plan),
-        &["long_rule_before_the_upgrade", "revision_raised", "refused_by_a_long_rule"],
-    );
+    let options = Options { first: KEYS_FROM + 38, ..options(Protocol::Bft, 2, 0, 1) };
+    assert_eq!(plan(&options, options.first).revision, Revision::EXACT);
+    holds(&options, &["long_rule_before_the_upgrade", "revision_raised", "refused_by_a_long_rule"]);
 }
 
 #[test]
@@ -144,12 +135,11 @@ fn newcomers_begin_with_a_state() {
 
 #[test]
 fn a_newcomer_that_has_asked_too_early_asks_again() {
-    let options = Options { first: 720_258, basic: false, ..options(Protocol::Bft, 4, 1, 1) };
-    holds_with(&options, |plan| Plan { revision: Revision::FIRST, ..plan }, &[]);
+    holds(&Options { first: 720_258, ..options(Protocol::Bft, 4, 1, 1) }, &[]);
 }
 
 fn losses(protocol: Protocol, partners: usize, seeds: u64) -> Options {
-    Options { seeds, losses: true, ..Options::basic(protocol, partners, 1) }
+    Options { seeds, losses: true, ..Options::new(protocol, partners, 1) }
 }
 
 #[test]
@@ -193,8 +183,8 @@ fn a_takeover_has_the_signature_of_an_objector_only_if_its_operator_decides() {
 }
 
 fn come_back_with_full_pools(protocol: Protocol) {
-    let options = Options { first: 120, basic: false, ..losses(protocol, 4, share(32)) };
-    holds_with(&options, without_load, &["owners_act_with_a_full_pool", "takeover"]);
+    let options = Options { first: FULL_POOLS_FROM, ..losses(protocol, 4, share(32)) };
+    holds(&options, &["owners_act_with_a_full_pool", "takeover"]);
 }
 
 /// In seed 121 the pools are also full when the producers have to vote for the new keys of a restored partner (SUC-6).

@@ -61,7 +61,7 @@ const EVENTS: &[&str] = &[
 ];
 
 fn holds(protocol: Protocol, partners: usize, seeds: u64, happened: &[&str]) -> Report {
-    let options = Options { seeds, detached: true, ..Options::basic(protocol, partners, 1) };
+    let options = Options { seeds, detached: true, ..Options::new(protocol, partners, 1) };
     let report = run(&options, |_, _| {});
     assert!(report.failures.is_empty(), "{:#?}", report.failures);
     for kind in happened {
@@ -73,7 +73,7 @@ fn holds(protocol: Protocol, partners: usize, seeds: u64, happened: &[&str]) -> 
 #[test]
 fn readers_keep_each_value_until_its_erasure() {
     let events = ["blobs_fetched", "copy_erased", "crash", "upload_expired", "value_shared"];
-    holds(Protocol::Bft, 4, 3, &events);
+    holds(Protocol::Bft, 4, 2, &events);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use quorate_simulator::world::cft::Cft;
 use quorate_simulator::world::chains::{ChainWorld, MainProtocol};
 use quorate_simulator::world::poa::Poa;
 use quorate_simulator::world::{CftWorld, Plan, PoaWorld};
-use quorate_simulator::{Options, Protocol, conduct, plan};
+use quorate_simulator::{Crypto, Options, Protocol, conduct, plan};
 use quorate_testbed::keyed::KeyedGeneration;
 use quorate_testbed::signatures::{self, Memory};
 
@@ -18,13 +18,29 @@ const MINUTE: u64 = 60_000;
 /// The first seeds with a chain over a group of the usual size.
 pub fn options(protocol: Protocol, seeds: u64) -> Options {
     let (nodes, faulty) = if protocol == Protocol::Cft { (3, 0) } else { (4, 1) };
-    let trace = std::env::var_os("QUORATE_TRACE").is_some();
-    Options { faulty, seeds, chains: true, trace, ..Options::basic(protocol, nodes, 1) }
+    let (crypto, trace) = (Crypto::Mixed, std::env::var_os("QUORATE_TRACE").is_some());
+    Options {
+        protocol,
+        nodes,
+        faulty,
+        first: 1,
+        seeds,
+        crypto,
+        late: false,
+        chains: true,
+        audit: false,
+        consortium: false,
+        rules: false,
+        losses: false,
+        objections: false,
+        detached: false,
+        trace,
+    }
 }
 
 fn without_faults(protocol: Protocol, producers: usize) -> Plan {
     let (usual, faults) = (plan(&options(protocol, 1), 1), Faults::none());
-    Plan { groups: 1, producers, users: 0, joiners: 0, posts: 0, faults, rests: false, ..usual }
+    Plan { groups: 1, producers, users: 0, joiners: 0, posts: 0, faults, ..usual }
 }
 
 /// A chain over a `bft` group of one node, whose clients make a block every 15 seconds.

@@ -1,11 +1,8 @@
 //! Deliberate bugs of the evaluator, and of the application of rules.
 
-use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::mutants::{Mutant, activate};
 use quorate_simulator::properties::Violation;
-use quorate_simulator::{Options, Protocol, plan, run_plan, run_seed};
-
-use crate::consortium::upgrading_from;
+use quorate_simulator::{Options, Protocol, run_seed};
 
 /// Each bug shows in the trade before the faults of this seed.
 const SEED: u64 = 1;
@@ -14,7 +11,7 @@ const CAUGHT_BY: [&str; 5] =
     ["bank_balances", "no_forbidden_lock", "no_write_skew", "orders_in_step", "rules_decide"];
 
 fn outcome(protocol: Protocol) -> Option<Violation> {
-    run_seed(&Options { rules: true, ..Options::basic(protocol, 3, SEED) }, SEED).violation
+    run_seed(&Options { rules: true, ..Options::new(protocol, 3, SEED) }, SEED).violation
 }
 
 fn all_are_caught(protocol: Protocol, mutants: &[Mutant]) {
@@ -48,12 +45,13 @@ fn bugs_in_the_application_of_rules() {
 
 #[test]
 fn functions_that_work_before_their_revision() {
+    /// It begins at revision 2.
     const UPGRADING: u64 = 172;
+    all_are_caught(Protocol::Cft, &Mutant::EDITIONS);
     for mutant in Mutant::EDITIONS {
         let _awake = activate(mutant);
         let options = Options { rules: true, ..Options::new(Protocol::Bft, 3, UPGRADING) };
-        let plan = upgrading_from(Revision::EXACT, plan(&options, UPGRADING));
-        let violation = run_plan(&options, UPGRADING, plan).violation;
+        let violation = run_seed(&options, UPGRADING).violation;
         assert_eq!(violation.map(|it| it.property), Some("rules_decide"), "{mutant:?}");
     }
 }

@@ -159,7 +159,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         // In block format 5 only the auditor checks proofs.
         if self.plan.format.is_some_and(Format::proves_history) {
             self.check(result);
-            if self.plan.audit {
+            if self.plan.audit.is_some() {
                 self.audit_value(place, map, key);
             }
             return;
