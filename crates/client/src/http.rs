@@ -81,7 +81,10 @@ impl ApiError {
     /// A response without a field that its request has asked for.
     #[must_use]
     pub fn missing_field(path: &str, field: &str) -> Self {
-        Self::Unexpected { path: path.to_owned(), reason: format!("it lacks the field `{field}`") }
+        Self::Unexpected {
+            path: path.to_owned(),
+            reason: format!("it does not have the field `{field}`"),
+        }
     }
 
     pub(crate) fn of_body(status: u16, body: ErrorBody) -> Self {

@@ -73,7 +73,7 @@ fn holds(protocol: Protocol, partners: usize, seeds: u64, happened: &[&str]) -> 
 #[test]
 fn readers_keep_each_value_until_its_erasure() {
     let events = ["blobs_fetched", "copy_erased", "crash", "upload_expired", "value_shared"];
-    holds(Protocol::Bft, 4, 2, &events);
+    holds(Protocol::Bft, 4, 3, &events);
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn transaction(params: &Params) -> Result<TxId, Refusal> {
         Refusal::parameter("transaction_id is missing").hint("?transaction_id=VIEW.SEQNO")
     })?;
     text.parse().map_err(|_| {
-        Refusal::parameter(format!("`{text}` is no transaction id"))
+        Refusal::parameter(format!("`{text}` is not a transaction id"))
             .cause(Cause::InvalidTransactionId)
     })
 }

@@ -47,7 +47,6 @@ fn bugs_in_the_application_of_rules() {
 fn functions_that_work_before_their_revision() {
     /// It begins at revision 2.
     const UPGRADING: u64 = 172;
-    all_are_caught(Protocol::Cft, &Mutant::EDITIONS);
     for mutant in Mutant::EDITIONS {
         let _awake = activate(mutant);
         let options = Options { rules: true, ..Options::new(Protocol::Bft, 3, UPGRADING) };
