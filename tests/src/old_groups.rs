@@ -258,7 +258,7 @@ impl Net {
         let password = Secret::new(self.password());
         let keystore = Keystore::open(dir.join("keystore"), &password, None).expect("its keystore");
         let id = GroupId(Uuid::new_v4());
-        let disk = RealDisk::open(&dir.join("groups").join(id.to_string())).expect("a directory");
+        let disk = RealDisk::open(dir.join("groups").join(id.to_string())).expect("a directory");
         let mut ledger = OldLedger::create(old, &keystore, id, disk);
         fill(&mut ledger);
         let seed = Seed::new(ledger.descriptor.clone(), Vec::new(), Some(&ledger.keys.member));

@@ -418,9 +418,11 @@ fn after_a_failed_disk_write_each_line_reports_its_own_transaction() {
             for answer in answers {
                 let id = answer.transaction_id.expect("the outcome is open");
                 let message = answer.error.expect("the disk has failed").body.message;
-                assert!(TrxId::from_canonical(&id).and_then(|id| id.in_batch()).is_some(), "{id}");
-                // The id of the whole batch would be wrong for each line.
-                assert!(message.ends_with("may still take effect"), "{attempt}: {message}");
+                let (batch, _) =
+                    TrxId::from_canonical(&id).and_then(|id| id.in_batch()).expect("an item");
+                let (_, named) = message.split_once("may still take effect").expect("an open end");
+                let is_own = named.is_empty() || named == format!(" as transaction {batch}");
+                assert!(is_own, "{attempt}: {message}");
             }
         }
         prlimit(Some(pid), Resource::Fsize, usual).expect("the usual limit");

@@ -98,7 +98,7 @@ async fn an_old_format_refuses_every_write_and_proof_until_its_upgrade() {
             &format!("POST /app/writes?batch=true {put}"),
             r#"POST /writers {"action":"set","map":"frozen","writers":[]}"#,
             r#"POST /parallel {"action":"create","title":"store"}"#,
-            r#"POST /assets {"action":"issue","asset":"EUR","amount":5}"#,
+            r#"POST /assets {"action":"issue","asset":"eur","amount":5}"#,
             "GET /app/kv/orders/1001?prove=true",
             "GET /proof?map=orders",
             &format!("GET /receipt/{posted}"),
@@ -112,7 +112,7 @@ async fn an_old_format_refuses_every_write_and_proof_until_its_upgrade() {
     let others = [
         r#"POST /parallel/store/write {"entries":[{"map":"m","key":"k","value":"v"}]}"#,
         &format!(
-            r#"POST /assets {{"action":"pay","asset":"EUR","amount":1,"to":"{}"}}"#,
+            r#"POST /assets {{"action":"pay","asset":"eur","amount":1,"to":"{}"}}"#,
             Signer::generate().key()
         ),
         "PUT /app/detached?map=files&key=k bytes",
@@ -239,7 +239,7 @@ async fn old_blocks_tell_each_write_also_when_it_is_overwritten() {
         let api = net.api("p1");
         let streamed = |flags: &str| {
             let line = format!("stream {id} --map m --from genesis --once --output json {flags}");
-            let events = shown(&api, &line);
+            let events = shown(&api, line.trim_end());
             let events =
                 events.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
             Vec::from_iter(

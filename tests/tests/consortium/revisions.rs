@@ -35,17 +35,16 @@ async fn the_partners_raise_a_consortium_that_was_made_for_old_nodes() {
 async fn a_sole_owner_chooses_the_revision_and_raises_it_in_one_command() {
     let mut firms = Consortium::of_old(1, OldGroup::of_format(3), |_| {}).await;
     let newest = Revision::NEWEST.0;
-    for line in [
-        "create --name other --revision 2",
-        "create --name other --revision 200",
-        "upgrade trade --revision 2",
+    for (flags, why) in [
+        ("--revision 2", format!("revision must be from 3 to {newest}, not 2")),
+        ("--revision 200", format!("revision must be from 3 to {newest}, not 200")),
+        (
+            "--revision 3 --consensus cft",
+            "a new cft group always has the newest revision".to_owned(),
+        ),
     ] {
-        let output =
-            firms.command("p1", &format!("group {line}")).output().expect("the program starts");
-        assert_eq!(output.status.code(), Some(2), "{line}");
+        assert_eq!(firms.refused("p1", &format!("group create --name other {flags}")), why);
     }
-    let why = firms.refused("p1", "group create --name other --revision 3 --consensus cft");
-    assert_eq!(why, "a new cft group always has the newest revision");
     assert_eq!(firms.at("p1", "group create --name other")["revision"], newest);
     assert_eq!(firms.at("p1", "group status other")["revision"], newest);
 
@@ -57,6 +56,8 @@ async fn a_sole_owner_chooses_the_revision_and_raises_it_in_one_command() {
     };
     for (group, format) in [("trade", 3), ("old", 5)] {
         assert_eq!(level(format!("group status {group}")), json!([format, 0]));
+        let too_old = firms.command("p1", &format!("group upgrade {group} --revision 2")).output();
+        assert_eq!(too_old.expect("the program starts").status.code(), Some(2));
         assert_eq!(level(format!("group upgrade {group} --revision 3")), json!([5, 3]));
         assert_eq!(level(format!("group upgrade {group}")), json!([5, newest]));
         assert_eq!(level(format!("group upgrade {group} --revision 3")), json!([5, newest]));

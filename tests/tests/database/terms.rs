@@ -26,8 +26,8 @@ const TERMS: [&str; 10] = [
     "expect=eA",
 ];
 
-/// The rows. For each term: `-` refused by name, `c` the condition fails, `v` so does the version, or the group
-/// has none, `s` the node waits for the session, `i` a repetition is replayed, `w` the answer is final, `.` answered as without the term.
+/// The rows. For each term: `-` refused by name, `c` the condition fails, `v` so does the version,
+/// `s` the node waits for the session, `i` a repetition is replayed, `w` the answer is final, `.` answered as without the term.
 fn matrix(kind: &str) -> Vec<(String, &'static str)> {
     let entries = r#"[{"map":"m","key":"k","value":"new"}]"#;
     let mut rows: Vec<(String, &str)> = vec![
@@ -101,12 +101,13 @@ async fn check_matrix(kind: &str) {
         });
         cells.filter(move |(.., cell)| wanted.contains(*cell))
     };
+    let cft_version = "0".repeat(64);
+    let other_version = if kind == "cft" { &cft_version } else { "999.0" };
     for (line, term, cell) in cells("-cv") {
-        let reply = db.with_term(line, term).await;
+        let reply = db.with_term(line, &term.replace(&cft_version, other_version)).await;
         let name = format!("`{}`", term.split([':', '=']).next().expect("a name"));
         let good = match cell {
-            'c' => reply.status == 412,
-            'v' => reply.status == if kind == "cft" { 412 } else { 409 },
+            'c' | 'v' => reply.status == 412,
             _ => reply.status == 400 && reply.text.contains(&name),
         };
         assert!(good, "{line} with {term}: {reply:?}");
